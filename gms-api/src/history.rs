@@ -31,6 +31,26 @@ pub struct History {
     pub views: Vec<PastView>,
     /// The events.
     pub events: Vec<Event>,
+    /// The last 64 absences that began with silence, a health check or a drain.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absences: Vec<Absence>,
+}
+
+/// A time during which a member was out of service.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Absence {
+    /// When the answering member saw it begin.
+    pub at: String,
+    /// The member that was out.
+    pub member: String,
+    /// How long it lasted. Absent if it goes on, or if the answering member missed its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lasted_ms: Option<u64>,
+    /// Its causes in order: `quiet`, `failing`, `unchecked`, `draining`, `leaving`, `left`, `removed` or `gone`.
+    pub causes: Vec<String>,
+    /// The absence in words.
+    pub text: String,
 }
 
 /// An event `view_installed` without its list of members.
@@ -160,6 +180,9 @@ pub struct Story {
     pub advice: Vec<String>,
     /// What happened, oldest first.
     pub story: Vec<StoryLine>,
+    /// When it was out of service, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absences: Vec<Absence>,
     /// The member that answers.
     pub asked: String,
     /// When that member's memory begins.

@@ -79,7 +79,7 @@ pub use health::codes::PROBLEM_CODES;
 pub use health::diagnosis::{Cause, Diagnosis};
 pub use health::timeout::TimeoutAdvice;
 pub use health::{Grade, Health, Outage};
-pub use history::{History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};
+pub use history::{Absence, History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};
 pub use jobs::{
     CRONTAB_PREFIX, Candidate, Forgotten, Job, JobChange, JobChangeKind, JobResult, JobState, Ordered,
     Timeline,

@@ -121,7 +121,7 @@ routes! {
     SERVING: Get "/v1/serving", crate::ServingQuery => 200 JSON crate::MemberList;
     /// One member, by name or id.
     MEMBER: Get "/v1/members/{name}", () => 200 JSON Member;
-    /// What happened to a member, which may be gone.
+    /// What happened to a member, by name, id or address. It may be gone.
     EXPLAIN: Get "/v1/explain/{name}", () => 200 JSON Story;
     /// Who came and went, and what happened to jobs.
     HISTORY: Get "/v1/history", HistoryQuery => 200 JSON History;

@@ -151,6 +151,12 @@ pub fn shown(gms: &crate::Gms) -> std::sync::Arc<Shown> {
     gms.shown()
 }
 
+/// Whether followers kept an earlier incarnation of `joiner` in service until it came.
+#[cfg(feature = "runtime")]
+pub fn was_held_for(gms: &crate::Gms, joiner: &Member) -> bool {
+    gms.was_held_for(joiner)
+}
+
 /// Returns the quiet members, without counting as a follower of the list.
 #[cfg(feature = "runtime")]
 pub fn peek_quiet_members(gms: &crate::Gms) -> Vec<crate::MemberId> {

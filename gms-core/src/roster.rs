@@ -40,6 +40,9 @@ pub struct Shown {
     pub list: Option<Arc<View>>,
     /// The quiet members, sorted.
     pub quiet: Vec<MemberId>,
+    /// The members with a warning, if this member heard nobody when the list last changed. If one of them
+    /// is not quiet, that is no sign of life.
+    pub distrusted: Vec<MemberId>,
     /// Set while the process may have started behind a cut, so that a follower may know more members.
     /// It is the id of the first incarnation, by which a follower recognises this process's lists.
     pub partial: Option<MemberId>,
@@ -111,7 +114,9 @@ impl Roster {
         self.partial.take_if(|(_, until)| facts.now >= *until);
         let partial = self.partial.map(|(id, _)| id);
         if has_changed || quiet != self.shown.quiet || partial != self.shown.partial {
-            self.shown = Arc::new(Shown { list, quiet, partial });
+            let distrusted =
+                hearing.warned.iter().copied().filter(|_| hearing.deaf_since.is_some()).collect();
+            self.shown = Arc::new(Shown { list, quiet, distrusted, partial });
         }
     }
 

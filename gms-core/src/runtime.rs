@@ -43,6 +43,7 @@ mod members;
 mod network;
 mod priority;
 mod questions;
+mod quiet_log;
 mod request;
 mod resolve;
 mod role;

@@ -100,6 +100,8 @@ struct Former {
     served_until: Timestamp,
     /// When it began to shut down, or went.
     went_at: Option<Timestamp>,
+    /// Whether it served until a new incarnation took its place.
+    is_relieved: bool,
 }
 
 /// The members, and which of them served until when. Clones are cheap.
@@ -146,9 +148,26 @@ impl Ledger {
             let until = if was == Service::Serving { Some(now) } else { known.map(|it| it.served_until) };
             if let Some(served_until) = until {
                 let went_at = matches!(is, None | Some(Service::Leaving)).then_some(now);
+                let is_relieved =
+                    was == Service::Serving && is.is_none() && self.view.by_name(&before.name).is_some();
                 former.truncate(FORMER_MAX - 1);
-                former.push_front(Former { key, record: Arc::clone(before), served_until, went_at });
+                former.push_front(Former {
+                    key,
+                    record: Arc::clone(before),
+                    served_until,
+                    went_at,
+                    is_relieved,
+                });
             }
+        }
+    }
+
+    /// Whether an earlier incarnation served until `joiner` came, which this ledger may not have seen yet.
+    pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {
+        let key = service_key(joiner);
+        match self.view.by_name(&joiner.name) {
+            Some(held) if held.id != joiner.id => Service::of(held, &self.quiet) == Service::Serving,
+            _ => self.former.iter().any(|it| it.key == key && it.is_relieved),
         }
     }
 

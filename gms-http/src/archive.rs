@@ -1,10 +1,11 @@
 //! A member's history of the cluster, for `gms why` and `gms history`.
 //!
-//! It keeps views, suspicions, changes to jobs, and operators' commands.
+//! It keeps views, suspicions, absences from service, changes to jobs, and operators' commands.
 //!
 //! Nothing here grows without bound: each member has its own short list of events, its *story*, which other
 //! members' events can't push out. With `--history-file`, the same events are on disk and survive a restart.
 
+mod absences;
 mod evidence;
 mod explain;
 mod file;
@@ -23,6 +24,7 @@ use gms_api::{Event, EventKind as Kind, History, JobChange, PastCommand, PastVie
 use gms_core::event::ViewChange;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use absences::Tracker;
 pub(crate) use explain::{Now, explain};
 pub(crate) use file::open;
 
@@ -77,6 +79,7 @@ struct Memory {
     /// Numbers the requests of bootstraps, so that only the newest decides about `bootstrap`.
     bootstrap_steps: u64,
     members: BTreeMap<String, Story>,
+    absences: absences::Absences,
     jobs: jobs::Jobs,
     roster: roster::Roster,
     refusals: refusals::Refusals,
@@ -297,7 +300,8 @@ impl Archive {
     /// Waits until the file has everything, at most for `timeout`.
     pub(crate) fn flush(&self, timeout: std::time::Duration) {
         let roster = self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.file.clone();
-        for file in self.file.iter().chain(&roster) {
+        let absences = self.memory.lock().unwrap_or_else(PoisonError::into_inner).absences.file.clone();
+        for file in self.file.iter().chain(&roster).chain(&absences) {
             file.flush(timeout);
         }
     }

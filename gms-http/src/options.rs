@@ -50,6 +50,7 @@ impl Options {
     }
 
     /// Keeps what `gms why` and `gms history` know across restarts, in `path` and `path.old`.
+    /// Absences from service go to `path.absences.gms`.
     ///
     /// # Errors
     ///

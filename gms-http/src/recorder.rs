@@ -19,7 +19,7 @@ use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Tracker};
 use crate::backlog::{self, Backlog, EventReader};
 use crate::member_list::MemberList;
 use crate::options::Options;
@@ -46,6 +46,7 @@ pub struct Recorder {
     members: Option<MemberList>,
     /// The evidence of the last event, if that was a view.
     removals: Removals,
+    absences: Tracker,
     load: LoadMeter,
     /// The counts of answers over UDP and over TCP when this member last began to join.
     answers_before: [u64; 2],
@@ -70,6 +71,7 @@ impl Recorder {
             view: None,
             members: None,
             removals: Removals::default(),
+            absences: Tracker::default(),
             load: LoadMeter::default(),
             answers_before: [0; 2],
         }
@@ -102,6 +104,7 @@ impl Recorder {
     pub fn describe(&mut self, stamped: &StampedEvent) -> Event {
         self.names.learn_event(&stamped.event);
         self.archive.follow_refusals(&stamped.event);
+        self.absences.follow(stamped, &self.gms, &self.archive);
         self.removals = Removals::default();
         if let Core::ViewInstalled(change) = &stamped.event {
             self.archive.follow_members(change, &stamped.me);

@@ -360,7 +360,7 @@ pub(crate) struct OutsideArgs {
     /// File that keeps the past, for `gms why` and `gms history` after a restart
     ///
     /// Without it, a member only knows what happened since it started. The file and FILE.old together stay
-    /// below 17 MB.
+    /// below 17 MB. So do FILE.absences.gms and its older part.
     #[arg(long, env = "GMS_HISTORY_FILE", value_name = "FILE", hide_short_help = true)]
     pub(crate) history_file: Option<PathBuf>,
     /// Tell systemd that the service is ready as soon as its ports are open

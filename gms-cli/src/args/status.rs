@@ -100,6 +100,7 @@ const WHY_EXAMPLES: &str = "\
 Examples:
   gms why backup
   gms why orders-3
+  gms why 10.0.0.3
   gms why orders-3 --at 10.0.0.1:7780
 
 Each member tells what it saw. Ask orders-3 itself about its pauses.";
@@ -108,7 +109,7 @@ Each member tells what it saw. Ask orders-3 itself about its pauses.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = WHY_EXAMPLES)]
 pub(crate) struct WhyArgs {
-    /// Name or id of a member, or else of a job; either may be gone
+    /// Name, id or address of a member, or else the name of a job; either may be gone
     #[arg(value_name = "JOB|HOST", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) member: String,
     /// Explain the job, even if a member has the same name

@@ -2,13 +2,14 @@
 //!
 //! The API calls a job a *role*.
 
+use gms_api::History;
 use gms_api::client::{Error, ErrorKind};
 
 use super::roles::job_failure;
 use super::status::VIEWS;
 use crate::args::{HistoryArgs, WhyArgs};
 use crate::exit::{Code, Failure};
-use crate::render::{history_text, job_story_text, show, story_text};
+use crate::render::{absences_text, history_text, job_story_text, show, story_text};
 use crate::{output, remote};
 
 /// `gms why`: what happened to a member or a job.
@@ -40,11 +41,17 @@ fn is_unknown(error: &Error) -> bool {
 
 /// `gms history`: who came and went, and where jobs moved.
 pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
-    let mut views = remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?.views;
+    let History { mut views, absences, .. } =
+        remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?;
     views.retain(|view| {
         let is_wanted = !view.changes.is_routine() || args.all && !view.changes.jobs.is_empty();
         args.json || is_wanted || !view.commands.is_empty() || !view.reunions.is_empty()
     });
     output::line(&show(&views[views.len().saturating_sub(args.last)..], args.json, history_text))?;
+    // They have their own table, so that a flapping link hides no removal.
+    let absences = &absences[absences.len().saturating_sub(args.last)..];
+    if !args.json && !absences.is_empty() {
+        output::line(&show(absences, false, absences_text))?;
+    }
     Ok(Code::Success)
 }

@@ -19,7 +19,7 @@ pub(crate) use event::{event_line, event_tone, keep_news};
 pub(crate) use health::{grade_word, health_details, health_text, outage_text};
 pub(crate) use jobs::{job_text, jobs_table, roles_table, top_rows};
 pub(crate) use label::step_sentence;
-pub(crate) use past::{history_text, job_story_text, story_text};
+pub(crate) use past::{absences_text, history_text, job_story_text, story_text};
 pub(crate) use table::{
     aligned, certificates_table, keys_table, member_status, members_table, seeds_table, stale_note,
     tags_text, versions_table, view_text,

@@ -1,12 +1,32 @@
 //! Formats the output of `gms why` (a *story*) and of `gms history` (past views).
 
-use gms_api::{JobStory, PastView, Story, StoryLine, Verdict};
+use gms_api::{Absence, JobStory, PastView, Story, StoryLine, Verdict};
 
 use super::Paint;
 
 /// What happened to a member.
 pub(crate) fn story_text(story: &Story, paint: Paint) -> String {
-    lay_out_story(&story.summary, &story.story, &story.advice, (&story.asked, &story.since), paint)
+    let mut lines = story.story.clone();
+    for absence in &story.absences {
+        let mut line = StoryLine::default();
+        let at = absence
+            .at
+            .parse::<jiff::Timestamp>()
+            .map_or_else(|_| absence.at.clone(), |at| format!("{at:.3}"));
+        (line.at, line.text) = (at, absence.text.clone());
+        let place = lines.iter().position(|it| it.at > line.at).unwrap_or(lines.len());
+        lines.insert(place, line);
+    }
+    lay_out_story(&story.summary, &lines, &story.advice, (&story.asked, &story.since), paint)
+}
+
+/// The absences from service, as a table beneath that of the views.
+pub(crate) fn absences_text(absences: &[Absence], paint: Paint) -> String {
+    let mut out = format!("\n{}", paint.dim(&format!("{:27}  OUT OF SERVICE", "SINCE")));
+    for Absence { at, text, .. } in absences {
+        out.push_str(&format!("\n{at:27}  {text}"));
+    }
+    out
 }
 
 /// What happened to a job.

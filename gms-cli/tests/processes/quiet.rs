@@ -1,4 +1,5 @@
 //! Tests `member_quiet`, the early warning that a member has gone silent, on stdout, in hooks and over HTTP.
+//! Also tests the record that it leaves in the log and in `gms why`.
 
 use crate::support::*;
 
@@ -43,4 +44,74 @@ fn warnings_reach_only_readers_that_ask() {
     for unasked in [history, dir.read("b"), format!("{:?}", b.seen)] {
         assert!(unasked.contains("joined") && !unasked.contains("member_quiet"), "{unasked}");
     }
+}
+
+/// Waits until `member` has seen an absence of m1 with only this cause, which has ended or not.
+fn wait_absence(member: &Member, cause: &str, has_ended: bool) {
+    member.wait_answer("GET /v1/explain/m1", |story| {
+        let mut all = story["absences"].as_array().into_iter().flatten();
+        all.any(|it| it["causes"] == json!([cause]) && it["lasted_ms"].is_u64() == has_ended)
+    });
+}
+
+#[test]
+fn a_short_silence_leaves_a_record() {
+    let hosts = Cluster::new(2);
+    let members = [0, 1].map(|n| hosts.run(n, ""));
+    wait_one_view(members.iter());
+    let [a, b] = &members;
+    b.signal(Signal::STOP);
+    assert_has(&a.wait_log("went quiet and out of service"), &["WARN", "m1", &b.addr]);
+    b.signal(Signal::CONT);
+    assert_has(&a.wait_log("m1 answered again"), &["INFO"]);
+    wait_absence(a, "quiet", true);
+    for line in ["why m1", "history"] {
+        let said = says(&mut ask(a, line), 0, "m1 was out of service for");
+        assert!(said.contains("it went quiet") && !said.contains("Nobody suspected"), "{said}");
+    }
+}
+
+#[test]
+fn absences_and_addresses_outlast_a_restart() {
+    let hosts = Cluster::with_flags(2, "--member-timeout 10s --history-file m{n}.jsonl");
+    let join = format!("--join {}", hosts.addrs[0]);
+    let [mut a, mut b] = [0, 1].map(|n| hosts.run(n, &join));
+    b.wait_event("joined");
+    for (cause, start, end) in [
+        ("failing", "tag set gms.health=failing", "tag set gms.health=passing"),
+        ("draining", "drain", "undrain"),
+    ] {
+        for (line, has_ended) in [(start, false), (end, true)] {
+            stdout(&mut ask(&b, line));
+            wait_absence(&a, cause, has_ended);
+        }
+    }
+    let by_address = format!("why {}", b.addr);
+    says(&mut ask(&a, &by_address), 0, "It was out of service 2 times");
+    let (ip, _) = b.addr.rsplit_once(':').unwrap();
+    says(&mut ask(&a, &format!("why {ip}")), 1, "2 members run at");
+    says(&mut ask(&a, &format!("why {ip}:1")), 1, "has never seen");
+
+    b.end_by(Signal::TERM);
+    a.wait_gone("left", "m1");
+    a.end_by(Signal::TERM);
+    let said = says(&mut ask(&hosts.run(0, &join), &by_address), 0, "m1 left the cluster");
+    assert_has(&said, &["its health check failed", "it was drained", "stopped before it saw the end"]);
+}
+
+#[test]
+fn planned_absences_log_no_warning() {
+    let hosts = Cluster::new(4);
+    let members = [0, 1, 2, 3].map(|n| hosts.run(n, &format!("--join {}", hosts.addrs[0])));
+    wait_one_view(members.iter());
+    let [mut voter, drained, mut stopped, lost] = members;
+    stopped.end_by(Signal::TERM);
+    stdout(&mut ask(&drained, "drain"));
+    wait_absence(&voter, "draining", false);
+    drained.signal(Signal::STOP);
+    voter.wait_gone("crashed", "m1");
+    // This warning marks the end of the log.
+    lost.signal(Signal::STOP);
+    let first = voter.wait_log("went quiet");
+    assert!(first.contains("m3 (") && !first.contains("m1 (") && !first.contains("m2 ("), "{first}");
 }

@@ -537,6 +537,7 @@ impl Driver {
         self.shared.kill_timer.renew(std::mem::take(&mut self.turns_changed));
         self.effects.flush().await?;
         self.list_members(&self.shared.published());
+        self.events.quiet_log.follow(now, &self.members.borrow());
         if self.engine.is_running() && self.engine.node().is_stopped() && self.ended.is_none() {
             // The node stopped without `Output::Ended`. Don't leave the application waiting.
             self.node_ended(now, StopReason::Aborted);

@@ -22,6 +22,7 @@ use crate::evidence::Reason;
 use crate::member::MemberId;
 use crate::runtime::followers::{Followers, Following};
 use crate::runtime::members::{MemberChange, MemberList, MemberStream};
+use crate::runtime::quiet_log::QuietLog;
 use crate::view::View;
 
 /// How many events a reader may be behind, unless the builder sets it.
@@ -268,6 +269,7 @@ impl Subscriptions {
 pub(super) struct EventSink {
     sender: broadcast::Sender<BufferedEvent>,
     quiet: watch::Sender<MemberList>,
+    pub(super) quiet_log: QuietLog,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
     /// Whether the next view is the first after a rejoin. The new node knows no earlier view, so
@@ -288,7 +290,14 @@ impl EventSink {
             quiet: quiet.subscribe(),
             followers: Arc::default(),
         };
-        Self { sender, quiet, subscriptions: Arc::new(subscriptions), sequence: 0, has_rejoined: false }
+        Self {
+            sender,
+            quiet,
+            quiet_log: QuietLog::default(),
+            subscriptions: Arc::new(subscriptions),
+            sequence: 0,
+            has_rejoined: false,
+        }
     }
 
     pub(super) fn subscriptions(&self) -> Arc<Subscriptions> {

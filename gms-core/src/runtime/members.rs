@@ -77,6 +77,8 @@ pub enum Departure {
 pub(super) struct MemberList {
     pub(super) view: Option<Arc<View>>,
     is_stale: bool,
+    /// Whether this member is leaving. Its change wakes no reader.
+    pub(super) is_leaving: bool,
     /// The newest comes first.
     departures: Arc<VecDeque<(MemberId, Departure)>>,
     /// The quiet members of `view`.
@@ -107,6 +109,7 @@ impl MemberList {
 
     /// Takes over the member's view, state and roster. Returns whether the list has changed.
     pub(super) fn take(&mut self, view: Option<&Arc<View>>, state: State, shown: &Arc<Shown>) -> bool {
+        self.is_leaving = state == State::Leaving;
         let is_stale = match state {
             State::Isolated => true,
             State::Member => false,
@@ -177,7 +180,7 @@ impl MemberList {
         Some(choice)
     }
 
-    fn departure(&self, member: MemberId) -> Departure {
+    pub(super) fn departure(&self, member: MemberId) -> Departure {
         let unrecorded = if self.view.is_some() { Departure::Unknown } else { Departure::NotInCluster };
         self.departures.iter().find(|(id, _)| *id == member).map_or(unrecorded, |(_, why)| why.clone())
     }

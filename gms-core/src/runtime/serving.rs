@@ -214,6 +214,10 @@ impl Gms {
         PeerReport::clone(&self.parts().0.peer_report.load())
     }
 
+    pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {
+        self.parts().0.members.borrow().ledger.as_ref().is_some_and(|it| it.was_held_for(joiner))
+    }
+
     pub(crate) fn shown(&self) -> Arc<Shown> {
         Arc::clone(&self.parts().0.members.borrow().shown)
     }

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, PoisonError};
 
-use gms_api::{Connection, Event, EventKind as Kind, Story, Verdict};
+use gms_api::{Absence, Connection, Event, EventKind as Kind, Story, Verdict};
 use gms_core::internal::Service;
 use jiff::SignedDuration;
 
@@ -39,7 +39,8 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
     let mut events = events_about(&memory, name, now.me);
     let is_lost = memory.roster.lost.contains_key(name);
-    if events.is_empty() && now.joined_in.is_none() && !is_lost {
+    let absences = memory.absences.of(name);
+    if events.is_empty() && absences.is_empty() && now.joined_in.is_none() && !is_lost {
         return None;
     }
     let ended = events.iter().rposition(|event| is_departure(name, event));
@@ -59,7 +60,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
             vec![format!("Look at the log of {name} and of its machine for the reason.")],
         ),
         Some(event) => ended_how(name, event, now.me),
-        None => (summary_without_removal(name, &events, entered, now), Vec::new()),
+        None => (summary_without_removal(name, &events, entered, &absences, now), Vec::new()),
     };
     let back = match (&last_end, now.joined_in) {
         (Some(_), Some(view)) => format!(" It is a member again, since view {view}."),
@@ -92,6 +93,8 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         story.summary += &format!(" {name} does not serve: {what}.");
         story.advice.extend(next);
     }
+    story.summary += &memory.absences.summary(name);
+    story.absences = absences;
     story.story = lines.into_iter().map(Into::into).collect();
     story.asked = now.me.into();
     story.since.clone_from(&memory.since);
@@ -259,7 +262,13 @@ fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, 
     })
 }
 
-fn summary_without_removal(name: &str, events: &[Arc<Event>], entered: usize, now: Now<'_>) -> String {
+fn summary_without_removal(
+    name: &str,
+    events: &[Arc<Event>],
+    entered: usize,
+    absences: &[Absence],
+    now: Now<'_>,
+) -> String {
     let is_suspicion = |event: &Arc<Event>| matches!(event.kind, Kind::MemberSuspected { .. });
     let suspicions = events.iter().filter(|event| is_suspicion(event)).count();
     let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
@@ -283,7 +292,10 @@ fn summary_without_removal(name: &str, events: &[Arc<Event>], entered: usize, no
             "{name} is a member since view {view}. It was suspected before {} last joined, and may have been gone meanwhile.",
             now.me
         ),
-        0 if now.doubted_after_ms.is_some() || now.service.is_some_and(|it| it != Service::Serving) => {
+        0 if !absences.is_empty()
+            || now.doubted_after_ms.is_some()
+            || now.service.is_some_and(|it| it != Service::Serving) =>
+        {
             format!("{name} is a member since view {view}.")
         }
         0 => {

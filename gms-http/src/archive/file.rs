@@ -1,6 +1,7 @@
 //! `--history-file`: stores a member's past events as JSON lines, and loads them at the start.
 //!
 //! A full file is renamed to `PATH.old`, which replaces the previous one. That bounds the size on disk.
+//! Absences from service have a second such pair, which older releases ignore.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind::{QuotaExceeded, StorageFull};
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use gms_text::{Lines, Skipped, limits};
 use serde::de::DeserializeOwned;
 
+use super::absences::Absences;
 use super::{Archive, Memory};
 use crate::sink::LineSink;
 
@@ -30,7 +32,20 @@ pub(crate) fn open(path: &Path) -> io::Result<Archive> {
     let file = Rolling::open(path.to_owned())?;
     // What is lost here is missing in explanations only.
     let file = LineSink::spawn("gms-history", QUEUE_EVENTS, file, |_| String::new())?;
+    let beside = path.with_added_extension("absences.gms");
+    // A setup may allow only the file that it names.
+    if let Err(error) = open_absences(&beside, &mut memory.absences) {
+        let beside = beside.display();
+        tracing::warn!(target: "gms::http", "{beside} can't be used ({error}): a restart loses the absences in gms why");
+    }
     Ok(Archive { memory: Arc::new(Mutex::new(memory)), file: Some(file) })
+}
+
+fn open_absences(path: &Path, absences: &mut Absences) -> io::Result<()> {
+    read(path, |change| absences.take(change))?;
+    let file = Rolling::open(path.to_owned())?;
+    absences.resume(LineSink::spawn("gms-absences", QUEUE_EVENTS, file, |_| String::new())?);
+    Ok(())
 }
 
 fn older(path: &Path) -> PathBuf {

@@ -1,17 +1,25 @@
 //! The routes behind `gms why MEMBER` and `gms history`, which answer from this member's stored events.
 
+use std::net::{IpAddr, SocketAddr};
+
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
-use gms_core::event::{MemberStatus, State};
+use gms_core::event::{MemberStatus, State, Status};
 use gms_core::internal::Service;
 
 use super::call::Call;
-use crate::archive::{Now, explain};
+use crate::archive::{Archive, Now, explain};
 use crate::problem::Problem;
+
+/// How many other members of an address an answer names.
+const NAMED_MAX: usize = 8;
 
 pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> {
     let status = app.status().await?;
     let waits_for = app.majority_advice().await?;
+    let mut names = names_for(&name, &status, &app.archive)?.into_iter();
+    let name = names.next().unwrap_or(name);
+    let former = Vec::from_iter(names.take(NAMED_MAX)).join(", ");
     let mut rows = status.members.iter();
     let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
     let name = row.map_or(name, |row| row.member.name.clone());
@@ -35,6 +43,12 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
             if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
                 story.advice.push("A job has this name too: add --role to see it.".into());
             }
+            if !former.is_empty() {
+                story.advice.push(format!("Other members had this address before: {former}."));
+            }
+            if name == now.me && status.members.len() > 1 && !now.is_cut_off {
+                story.advice.push(format!("Only other members see when {name} is quiet: ask one with --at."));
+            }
             Ok(story)
         }
         None => Err(Problem::not_found(format!(
@@ -44,11 +58,50 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     }
 }
 
+/// Returns the members that an address stands for: the present one, and then former ones, the latest first.
+/// The list is empty if `asked` is a name, which may well look like an address.
+fn names_for(asked: &str, status: &Status, archive: &Archive) -> Result<Vec<String>, Problem> {
+    let members = status.members.iter().map(|row| &row.member);
+    let is_name = archive.knows(asked) || members.clone().any(|it| it.name == asked);
+    if is_name || status.view.as_ref().is_some_and(|view| view.is_job(asked)) {
+        return Ok(Vec::new());
+    }
+    let socket = asked.parse::<SocketAddr>().ok();
+    let ip = socket.map(|it| it.ip()).or_else(|| asked.trim_matches(['[', ']']).parse::<IpAddr>().ok());
+    let Some(ip) = ip.map(|ip| ip.to_canonical()) else {
+        // Status names a voter's address as `--join` spells it.
+        let voters = status.seeds.iter().filter(|seed| seed.name.as_str() == asked);
+        let voter = voters.filter_map(|seed| seed.member.clone()).chain(archive.last_voters().remove(asked));
+        return Ok(voter.take(1).collect());
+    };
+    let mut all: Vec<_> = members.map(|it| (it.name.clone(), it.endpoint.addr, true)).collect();
+    all.extend(archive.past_addresses().into_iter().map(|(name, addr)| (name, addr, false)));
+    all.retain(|(_, addr, _)| addr.ip().to_canonical() == ip);
+    // A balancer's log has the port of the service, so an unknown port stands for the host.
+    if let Some(port) = socket.map(|it| it.port())
+        && (ip.is_loopback() || all.iter().any(|(_, addr, _)| addr.port() == port))
+    {
+        all.retain(|(_, addr, _)| addr.port() == port);
+    }
+    let present = all.iter().filter(|(.., is_present)| *is_present).count();
+    let mut names: Vec<_> = all.into_iter().map(|(name, ..)| name).collect();
+    if present > 1 {
+        let some = names[..present.min(NAMED_MAX)].join(", ");
+        return Err(Problem::not_found(format!("{present} members run at {ip}: name one, such as {some}")));
+    }
+    // The present member may have a past too.
+    if let Some(again) = names.iter().skip(1).position(|it| *it == names[0]) {
+        names.remove(again + 1);
+    }
+    Ok(names)
+}
+
 pub(super) async fn history(call: Call<HistoryQuery>) -> Result<History, Problem> {
     let query = call.query("ask for ?views=20 or ?events=50")?;
     let mut history = call.app.archive.views(query.views.unwrap_or(usize::MAX));
     let events = call.app.backlog.last(query.events);
     history.events =
         events.iter().filter_map(|it| serde_json::from_slice(it.json().as_bytes()).ok()).collect();
+    history.absences = call.app.archive.latest_absences();
     Ok(history)
 }

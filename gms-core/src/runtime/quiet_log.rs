@@ -1,0 +1,337 @@
+//! Logs when an early warning takes a peer out of service, and when that warning ends.
+//!
+//! A line for each change would flood the log, so three rules combine them:
+//!
+//! - Peers that fail together turn quiet within one heartbeat interval. News waits that long, and
+//!   shares a line.
+//! - A peer that keeps turning quiet is *flapping*. It only appears in a periodic summary, so it
+//!   delays no news of other peers.
+//! - After a burst of reports, further ones are spaced out. That covers loss on hundreds of links.
+//!
+//! Nothing here wakes the event loop, which comes by with each heartbeat anyway.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::clock;
+use crate::member::{Member, MemberId};
+use crate::runtime::members::{Departure, MemberList};
+use crate::serving::{Ledger, Service};
+use crate::time::Timestamp;
+
+/// How many warnings of one peer get lines, before it counts as flapping.
+const FLAPS_LOGGED: u32 = 3;
+/// The period of the summary. A peer stops flapping after this long without a new warning.
+const FLAP_PERIOD: Duration = Duration::from_secs(300);
+/// How many reports may follow each other closely.
+const BURST: u32 = 10;
+/// The time between further reports.
+const SPACING: Duration = Duration::from_secs(30);
+/// How many peers a line names.
+const NAMED_MAX: usize = 5;
+
+/// The warnings that the log has yet to finish with.
+#[derive(Debug, Default)]
+pub(super) struct QuietLog {
+    /// The quiet members of the last list.
+    seen: Vec<MemberId>,
+    open: BTreeMap<MemberId, Silence>,
+    ended: Vec<(Silence, End, Duration)>,
+    /// The recent warnings by name, which a peer keeps when it rejoins.
+    flaps: BTreeMap<String, Flaps>,
+    report_at: Option<Timestamp>,
+    summary_at: Option<Timestamp>,
+    /// When the past reports would end, if each had taken [`SPACING`].
+    spent_until: Timestamp,
+}
+
+/// One warning.
+#[derive(Debug)]
+struct Silence {
+    peer: Arc<Member>,
+    since: Timestamp,
+    start: Start,
+}
+
+/// What has become of the line for a warning's start.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Start {
+    Due,
+    Logged,
+    /// The peer is flapping.
+    Withheld,
+}
+
+/// Why a warning ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum End {
+    Heard,
+    /// A new incarnation has its name.
+    Rejoined,
+    Removed,
+    /// This member hears nobody, so it distrusts its warnings.
+    Distrusted,
+}
+
+#[derive(Debug, Default)]
+struct Flaps {
+    count: u32,
+    /// How many of them await the summary.
+    withheld: u32,
+    last: Timestamp,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+enum Line {
+    Warn(String),
+    Info(String),
+}
+
+impl QuietLog {
+    /// Notes who is quiet in `list`, and logs what is due.
+    pub(super) fn follow(&mut self, now: Timestamp, list: &MemberList) {
+        self.step(now, list).into_iter().for_each(log);
+    }
+
+    fn step(&mut self, now: Timestamp, list: &MemberList) -> Vec<Line> {
+        if let Some(ledger) = list.ledger.as_ref().filter(|it| it.quiet != self.seen) {
+            self.note_ends(now, list, ledger);
+            // The others may be stopping too, and a member that leaves gets no more views.
+            if !list.is_leaving {
+                self.note_starts(now, ledger);
+            }
+            self.seen.clone_from(&ledger.quiet);
+            if !self.ended.is_empty() || self.open.values().any(|it| it.start == Start::Due) {
+                let gathered = now + ledger.view.timing().heartbeat_interval;
+                let due = gathered.max(self.spent_until - SPACING * BURST);
+                self.report_at.get_or_insert(due);
+            }
+        }
+        let mut lines = Vec::new();
+        if self.report_at.take_if(|at| now >= *at).is_some() {
+            self.spent_until = self.spent_until.max(now) + SPACING;
+            lines = self.report(now);
+        }
+        if self.summary_at.take_if(|at| now >= *at).is_some() {
+            lines.extend(self.summary());
+        }
+        lines
+    }
+
+    fn note_ends(&mut self, now: Timestamp, list: &MemberList, ledger: &Ledger) {
+        for (id, silence) in self.open.extract_if(.., |id, _| !ledger.quiet.contains(id)) {
+            let end = if list.shown.distrusted.contains(&id) {
+                End::Distrusted
+            } else if ledger.view.contains(&id) {
+                End::Heard
+            } else if ledger.view.by_name(&silence.peer.name).is_some() {
+                End::Rejoined
+            } else {
+                End::Removed
+            };
+            let is_news = match silence.start {
+                Start::Logged => true,
+                // The view of a planned leave may arrive just after the warning.
+                Start::Due => list.departure(id) != Departure::Left,
+                // The summary alone would make a death look like one more flap.
+                Start::Withheld => end == End::Removed,
+            };
+            if is_news {
+                let lasted = now.since(silence.since);
+                self.ended.push((silence, end, lasted));
+            }
+        }
+    }
+
+    fn note_starts(&mut self, now: Timestamp, ledger: &Ledger) {
+        self.flaps.retain(|_, it| it.withheld > 0 || now.since(it.last) < FLAP_PERIOD);
+        for id in ledger.quiet.iter().filter(|id| !self.seen.contains(id)) {
+            let Some(peer) = ledger.view.record(id) else { continue };
+            // A peer that drains or shuts down is out of service on purpose.
+            if Service::of(peer, &[*id]) != Service::Quiet {
+                continue;
+            }
+            let flaps = self.flaps.entry(peer.name.clone()).or_default();
+            (flaps.count, flaps.last) = (flaps.count.saturating_add(1), now);
+            let start = if flaps.count > FLAPS_LOGGED { Start::Withheld } else { Start::Due };
+            if start == Start::Withheld {
+                flaps.withheld += 1;
+                self.summary_at.get_or_insert_with(|| now + FLAP_PERIOD);
+            }
+            self.open.insert(*id, Silence { peer: Arc::clone(peer), since: now, start });
+        }
+    }
+
+    /// Returns one line for all starts, and one for each kind of end.
+    fn report(&mut self, now: Timestamp) -> Vec<Line> {
+        let mut ended = std::mem::take(&mut self.ended);
+        let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
+        let started: Vec<_> = all.filter(|it| it.start == Start::Due).collect();
+        let mut lines = Vec::new();
+        if let Some(first) = started.iter().map(|it| it.since).min() {
+            let peers =
+                some(started.iter().map(|it| format!("{} ({})", it.peer.name, it.peer.endpoint.addr)));
+            let flaps =
+                |it: &&Silence| self.flaps.get(&it.peer.name).is_some_and(|it| it.count >= FLAPS_LOGGED);
+            let note = if started.iter().any(flaps) { "; further repeats will be summarised" } else { "" };
+            let ago = span(now.since(first));
+            lines.push(Line::Warn(format!("{peers} went quiet and out of service {ago} ago{note}")));
+        }
+        // The last line about a peer that is quiet again must not say that it is back.
+        ended.retain(|(it, ..)| self.open.get(&it.peer.id).is_none_or(|again| again.start != Start::Due));
+        for (end, verb, note) in [
+            (End::Heard, "answered again", ""),
+            (End::Rejoined, "joined again", ""),
+            (End::Removed, "dropped off the list", ""),
+            (End::Distrusted, "went back into service", ": this member hears nobody, so it may be cut off"),
+        ] {
+            let alike: Vec<_> = ended.iter().filter(|(_, how, _)| *how == end).collect();
+            let Some(longest) = alike.iter().map(|(.., lasted)| *lasted).max() else { continue };
+            let peers = some(alike.iter().map(|(it, ..)| it.peer.name.clone()));
+            let (bound, lasted) = (if alike.len() > 1 { "up to " } else { "" }, span(longest));
+            lines.push(Line::Info(format!("{peers} {verb} after being quiet for {bound}{lasted}{note}")));
+        }
+        self.open.values_mut().filter(|it| it.start == Start::Due).for_each(|it| it.start = Start::Logged);
+        lines
+    }
+
+    /// Returns one line for the warnings of all flapping peers.
+    fn summary(&mut self) -> Option<Line> {
+        let peers = some(self.flaps.iter().filter(|(_, it)| it.withheld > 0).map(|(name, _)| name.clone()));
+        let count: u32 = self.flaps.values_mut().map(|it| std::mem::take(&mut it.withheld)).sum();
+        let still = some(self.open.values_mut().filter(|it| it.start == Start::Withheld).map(|it| {
+            // So its end gets a line.
+            it.start = Start::Logged;
+            it.peer.name.clone()
+        }));
+        let still = if still.is_empty() { still } else { format!("; still quiet: {still}") };
+        let (plural, period) = (if count == 1 { "" } else { "s" }, span(FLAP_PERIOD));
+        (count > 0).then(|| {
+            Line::Warn(format!("{peers} went quiet {count} more time{plural} within {period}{still}"))
+        })
+    }
+}
+
+impl Drop for QuietLog {
+    fn drop(&mut self) {
+        self.report(clock::now()).into_iter().chain(self.summary()).for_each(log);
+    }
+}
+
+fn log(line: Line) {
+    match line {
+        Line::Warn(text) => tracing::warn!(target: "gms::quiet", "{}", gms_text::escape(&text)),
+        Line::Info(text) => tracing::info!(target: "gms::quiet", "{}", gms_text::escape(&text)),
+    }
+}
+
+/// Lists the first few distinct peers, and counts the rest.
+fn some(peers: impl Iterator<Item = String>) -> String {
+    let mut peers: Vec<_> = peers.collect();
+    peers.sort_unstable();
+    peers.dedup();
+    match peers.len().saturating_sub(NAMED_MAX) {
+        0 => peers.join(", "),
+        more => format!("{} and {more} more", peers[..NAMED_MAX].join(", ")),
+    }
+}
+
+fn span(time: Duration) -> String {
+    gms_text::millis(time.as_millis().try_into().unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::State;
+    use crate::roster::Shown;
+    use crate::testing::{addr, at, id, leave, timing, view_with};
+    use crate::view::View;
+
+    struct Test {
+        log: QuietLog,
+        list: MemberList,
+        view: Arc<View>,
+        state: State,
+        distrusted: Vec<MemberId>,
+    }
+
+    impl Test {
+        fn new(peers: u8) -> Self {
+            let (log, list, distrusted) = Default::default();
+            Self {
+                log,
+                list,
+                view: Arc::new(view_with(peers + 1, 1, timing())),
+                state: State::Member,
+                distrusted,
+            }
+        }
+
+        fn step(&mut self, ms: u64, quiet: &[u8]) -> Vec<String> {
+            let quiet = quiet.iter().copied().map(id).collect();
+            let shown = Shown { quiet, distrusted: self.distrusted.clone(), ..Shown::default() };
+            self.list.take(Some(&self.view), self.state, &Arc::new(shown));
+            let lines = self.log.step(at(ms), &self.list);
+            lines.into_iter().map(|(Line::Warn(text) | Line::Info(text))| text).collect()
+        }
+    }
+
+    #[test]
+    fn peers_that_fail_together_share_their_lines() {
+        let (mut test, all) = (Test::new(9), [2, 3, 4, 5, 6, 7, 8]);
+        assert!(test.step(0, &[2]).is_empty() && test.step(50, &all).is_empty());
+        let named = [2, 3, 4, 5, 6].map(|n| format!("m{n} ({})", addr(n))).join(", ");
+        assert_eq!(
+            test.step(1000, &all),
+            [format!("{named} and 2 more went quiet and out of service 1.0 s ago")]
+        );
+        (test.view, test.distrusted) = (leave(&test.view, &[8]).0, vec![id(7)]);
+        assert!(test.step(2000, &[]).is_empty());
+        let lines = test.step(3000, &[]);
+        assert_eq!(lines[0], "m2, m3, m4, m5, m6 answered again after being quiet for up to 2.0 s");
+        assert!(lines[1].starts_with("m8 dropped off") && lines[2].starts_with("m7 went back"), "{lines:?}");
+    }
+
+    #[test]
+    fn a_flapping_peer_delays_no_other_news() {
+        let mut test = Test::new(3);
+        let lines: Vec<_> =
+            (0..400).flat_map(|n| test.step(n * 1000, if n % 4 < 2 { &[2] } else { &[] })).collect();
+        assert_eq!(lines.len(), 8, "{lines:#?}");
+        assert_eq!(lines[6], "m2 went quiet 76 more times within 5 min; still quiet: m2");
+        test.step(400_000, &[3]);
+        assert!(test.step(401_000, &[3])[0].starts_with("m3 ("));
+        // After a calm period, it gets its own lines again.
+        test.step(900_000, &[3]);
+        test.step(901_000, &[2, 3]);
+        assert!(test.step(902_000, &[2, 3])[0].starts_with("m2 ("));
+    }
+
+    #[test]
+    fn a_flapping_peers_removal_is_logged() {
+        let mut test = Test::new(3);
+        for n in 0..18 {
+            test.step(n * 1000, if n % 4 < 2 { &[2] } else { &[] });
+        }
+        test.view = leave(&test.view, &[2]).0;
+        test.step(18_000, &[]);
+        assert_eq!(test.step(19_000, &[]), ["m2 dropped off the list after being quiet for 2.0 s"]);
+    }
+
+    #[test]
+    fn loss_on_many_links_is_spaced_out() {
+        let mut test = Test::new(32);
+        let reports =
+            (0..90_u8).filter(|n| !test.step(u64::from(*n) * 1000, &[2 + n % 30]).is_empty()).count();
+        assert!((10..=14).contains(&reports), "{reports}");
+    }
+
+    #[test]
+    fn a_leaving_member_warns_of_nobody() {
+        let mut test = Test::new(3);
+        test.state = State::Leaving;
+        assert!(test.step(0, &[2]).is_empty() && test.step(5000, &[2]).is_empty());
+    }
+}

@@ -1,0 +1,320 @@
+//! Remembers when each member was out of service, and why.
+//!
+//! An *absence* begins when a member stops serving, and ends when one of its name serves again. It
+//! may have several causes in a row, such as a drain, a restart and the wait for a first check.
+//!
+//! A flapping link makes thousands of absences. So they have their own memory and their own file,
+//! where they can't push out a removal, and each member forgets its short ones first.
+
+mod tracker;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::PoisonError;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use tracker::Tracker;
+
+use super::Archive;
+use super::line::spoken;
+use crate::sink::{LineSink, Lines as _};
+
+/// How many members have absences at once: a full cluster, and as many former members.
+const MEMBERS_MAX: usize = 2048;
+/// How many absences each member keeps.
+const ABSENCES_MAX: usize = 32;
+/// How many absences `gms history` gets.
+const LATEST_MAX: usize = 64;
+
+/// Why a member is out of service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Cause {
+    Quiet,
+    Failing,
+    Unchecked,
+    Draining,
+    Leaving,
+    Left,
+    Removed,
+    /// It is out of the cluster, and this member has missed the reason.
+    Gone,
+}
+
+impl Cause {
+    /// Returns its name in the API, and its phrase.
+    const fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Quiet => ("quiet", "it went quiet"),
+            Self::Failing => ("failing", "its health check failed"),
+            Self::Unchecked => ("unchecked", "it awaited its first health check"),
+            Self::Draining => ("draining", "it was drained"),
+            Self::Leaving => ("leaving", "it began to shut down"),
+            Self::Left => ("left", "it left the cluster"),
+            Self::Removed => ("removed", "it was removed"),
+            Self::Gone => ("gone", "it dropped off the list"),
+        }
+    }
+
+    const fn is_departure(self) -> bool {
+        matches!(self, Self::Left | Self::Removed | Self::Gone)
+    }
+}
+
+/// Where a member stands. All but `Out` end an absence.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Out(Cause),
+    Serving,
+    /// It serves although it is unheard, because this member hears nobody.
+    Unheard,
+    /// It is back, and followers have kept it in service while the views lacked it.
+    Held,
+    /// This member's process has restarted, and missed what happened meanwhile.
+    Unknown,
+}
+
+/// A member's new state: one line of the file.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Change {
+    at_us: i64,
+    member: String,
+    addr: SocketAddr,
+    state: State,
+    /// Whether it may have happened earlier, while this member was out of the cluster.
+    is_late: bool,
+}
+
+/// The absences of all members.
+#[derive(Debug, Default)]
+pub(super) struct Absences {
+    members: BTreeMap<String, Past>,
+    pub(super) file: Option<LineSink>,
+}
+
+/// The absences of one member.
+#[derive(Debug)]
+struct Past {
+    last: Change,
+    /// The oldest comes first, and only the last can be open.
+    kept: Vec<Absence>,
+    forgotten: usize,
+}
+
+#[derive(Debug)]
+struct Absence {
+    since_us: i64,
+    /// Each cause once, in the order in which they first applied.
+    causes: Vec<Cause>,
+    /// The state that ended it.
+    end: Option<State>,
+    lasted_ms: Option<u64>,
+    /// [`Change::is_late`] of its start and of its end.
+    is_late: (bool, bool),
+}
+
+impl Absences {
+    /// Starts to write to `file`, and closes the absences that an earlier process has left open.
+    pub(super) fn resume(&mut self, file: LineSink) {
+        self.file = Some(file);
+        let close =
+            |Past { last, .. }: &Past| Change { member: last.member.clone(), state: State::Unknown, ..*last };
+        for change in Vec::from_iter(self.members.values().map(close)) {
+            self.take(change);
+        }
+    }
+
+    /// Applies a change, unless it is no news.
+    pub(super) fn take(&mut self, change: Change) {
+        let is_news = match self.members.get(&change.member).map(|past| past.last.state) {
+            Some(before @ State::Out(_)) => before != change.state,
+            _ => matches!(change.state, State::Out(_)),
+        };
+        if !is_news {
+            return;
+        }
+        if let Some(file) = &self.file {
+            file.push(serde_json::to_vec(&change).expect("all keys are text"));
+        }
+        let (kept, forgotten) =
+            self.members.remove(&change.member).map(|it| (it.kept, it.forgotten)).unwrap_or_default();
+        if self.members.len() >= MEMBERS_MAX {
+            // Replicas never return under their names, so forget the departed first.
+            let is_gone = |past: &Past| {
+                past.last.state == State::Unknown
+                    || matches!(past.last.state, State::Out(cause) if cause.is_departure())
+            };
+            let oldest = self.members.values().min_by_key(|past| (!is_gone(past), past.last.at_us));
+            if let Some(name) = oldest.map(|past| past.last.member.clone()) {
+                self.members.remove(&name);
+            }
+        }
+        let mut past = Past { last: change, kept, forgotten };
+        past.apply_last();
+        self.members.insert(past.last.member.clone(), past);
+    }
+
+    /// Returns the absences of `name`, oldest first.
+    pub(super) fn of(&self, name: &str) -> Vec<gms_api::Absence> {
+        self.members.get(name).into_iter().flat_map(|past| &past.kept).map(|it| it.told(name)).collect()
+    }
+
+    /// Returns the sentences that `gms why` adds to its summary, each after a space.
+    pub(super) fn summary(&self, name: &str) -> String {
+        let Some(Past { kept, forgotten, .. }) = self.members.get(name) else { return String::new() };
+        // The summary tells the present state anyway.
+        let Some(last) = kept.iter().rfind(|it| it.end.is_some()) else { return String::new() };
+        let count = kept.iter().filter(|it| it.end.is_some()).count() + forgotten;
+        let times = if count == 1 { "once,".into() } else { format!("{count} times, last") };
+        let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
+        format!(" It was out of service {times} for {}: {}.{rest}", last.length(), last.reasons())
+    }
+}
+
+impl Past {
+    fn apply_last(&mut self) {
+        let Change { at_us, state, is_late, .. } = self.last;
+        match (self.kept.last_mut().filter(|it| it.end.is_none()), state) {
+            (Some(open), State::Out(cause)) if open.causes.contains(&cause) => {}
+            (Some(open), State::Out(cause)) => open.causes.push(cause),
+            (Some(open), State::Held) if open.causes.iter().all(|it| it.is_departure()) => {
+                self.kept.pop();
+            }
+            (Some(open), end) => {
+                // The time is also unknown if the clock was set back.
+                let lasted_ms = u64::try_from(at_us.saturating_sub(open.since_us) / 1000).ok();
+                open.lasted_ms = lasted_ms.filter(|_| end != State::Unknown);
+                (open.end, open.is_late.1) = (Some(end), is_late);
+            }
+            (None, State::Out(cause)) => {
+                let (causes, is_late) = (vec![cause], (is_late, false));
+                self.kept.push(Absence { since_us: at_us, causes, end: None, lasted_ms: None, is_late });
+            }
+            (None, _) => {}
+        }
+        if self.kept.len() > ABSENCES_MAX {
+            let shortest =
+                (0..ABSENCES_MAX / 2).min_by_key(|place| self.kept[*place].lasted_ms.unwrap_or(u64::MAX));
+            self.kept.remove(shortest.unwrap_or(0));
+            self.forgotten += 1;
+        }
+    }
+}
+
+impl Absence {
+    fn reasons(&self) -> String {
+        Vec::from_iter(self.causes.iter().map(|it| it.words().1)).join(", then ")
+    }
+
+    fn length(&self) -> String {
+        let bound = match self.is_late {
+            (false, false) => "",
+            (true, false) => "at least ",
+            (false, true) => "at most ",
+            (true, true) => "about ",
+        };
+        self.lasted_ms.map_or_else(|| "an unknown time".into(), |ms| format!("{bound}{}", spoken(ms)))
+    }
+
+    fn told(&self, name: &str) -> gms_api::Absence {
+        let (length, reasons) = (self.length(), self.reasons());
+        let ended = format!("{name} was out of service for {length}: {reasons}.");
+        let mut told = gms_api::Absence::default();
+        told.text = match self.end {
+            None if self.is_late.0 => format!("{name} was already out of service, and still is: {reasons}."),
+            None => format!("{name} went out of service, and is still out: {reasons}."),
+            Some(State::Unheard) => {
+                format!("{ended} Then this member heard nobody, so it was itself probably cut off.")
+            }
+            Some(State::Unknown) => format!("{ended} This member stopped before it saw the end."),
+            Some(_) => ended,
+        };
+        told.at =
+            format!("{:.6}", Timestamp::from_microsecond(self.since_us).unwrap_or(Timestamp::UNIX_EPOCH));
+        told.causes = self.causes.iter().map(|it| it.words().0.to_owned()).collect();
+        (told.member, told.lasted_ms) = (name.into(), self.lasted_ms);
+        told
+    }
+}
+
+impl Archive {
+    /// Whether anything is remembered of a member with this name.
+    pub(crate) fn knows(&self, name: &str) -> bool {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        memory.members.contains_key(name)
+            || memory.absences.members.contains_key(name)
+            || memory.roster.lost.contains_key(name)
+    }
+
+    /// Returns the latest absences that began without a departure, oldest first. The views show the others.
+    pub(crate) fn latest_absences(&self) -> Vec<gms_api::Absence> {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = memory
+            .absences
+            .members
+            .iter()
+            .flat_map(|(name, past)| past.kept.iter().map(move |it| (name, it)));
+        let is_wanted =
+            |it: &Absence| it.causes.first().is_some_and(|it| !it.is_departure() && *it != Cause::Leaving);
+        let mut all: Vec<_> = all.filter(|(_, it)| is_wanted(it)).collect();
+        all.sort_by_key(|(_, it)| it.since_us);
+        all[all.len().saturating_sub(LATEST_MAX)..].iter().map(|(name, it)| it.told(name)).collect()
+    }
+
+    /// Returns the last address of each member that was ever out of service, the latest first.
+    pub(crate) fn past_addresses(&self) -> Vec<(String, SocketAddr)> {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all: Vec<_> = memory.absences.members.values().map(|past| &past.last).collect();
+        all.sort_by_key(|it| std::cmp::Reverse(it.at_us));
+        all.into_iter().map(|it| (it.member.clone(), it.addr)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(member: &str, second: i64, state: State) -> Change {
+        let addr = SocketAddr::from(([127, 0, 0, 1], 1));
+        Change { at_us: second * 1_000_000, member: member.into(), addr, state, is_late: false }
+    }
+
+    #[test]
+    fn flaps_push_out_no_long_absence() {
+        let mut all = Absences::default();
+        for (second, cause) in [(0, Cause::Draining), (5, Cause::Left), (50, Cause::Unchecked)] {
+            all.take(change("c", second, State::Out(cause)));
+        }
+        all.take(Change { is_late: true, ..change("c", 60, State::Serving) });
+        for second in (100..2100).step_by(2) {
+            all.take(change("c", second, State::Out(Cause::Quiet)));
+            all.take(change("c", second + 1, State::Serving));
+        }
+        let told = all.of("c");
+        assert_eq!(told.len(), ABSENCES_MAX);
+        assert_eq!(told[0].causes, ["draining", "left", "unchecked"]);
+        assert!(told[0].text.starts_with("c was out of service for at most 60.0 s: it was drained, then"));
+        assert!(
+            all.summary("c").starts_with(" It was out of service 1001 times, last for 1.0 s: it went quiet.")
+        );
+    }
+
+    #[test]
+    fn a_held_member_was_never_absent() {
+        let mut all = Absences::default();
+        all.take(change("c", 0, State::Out(Cause::Gone)));
+        all.take(change("c", 2, State::Held));
+        assert!(all.of("c").is_empty() && all.summary("c").is_empty());
+    }
+
+    #[test]
+    fn departed_members_are_forgotten_first() {
+        let mut all = Absences::default();
+        all.take(change("c", 0, State::Out(Cause::Failing)));
+        (0..MEMBERS_MAX).for_each(|n| all.take(change(&n.to_string(), 1, State::Out(Cause::Left))));
+        assert_eq!((all.members.len(), all.of("c").len()), (MEMBERS_MAX, 1));
+    }
+}
