@@ -5,7 +5,7 @@ pub use crate::client::changes::ChangeSignal;
 #[cfg(feature = "client")]
 pub use crate::client::error::wrong_dates;
 #[cfg(feature = "client")]
-pub use crate::client::requests::peek_view;
+pub use crate::client::requests::{peek_list, peek_view};
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::members::{
     FORMING, current_list, list_or_stale, listed_in, narrow, shrinks_by_restart, without_measurements,

@@ -79,6 +79,8 @@ struct Heard {
     newest: [u64; 2],
     /// When it last read a new message, whatever its flags.
     read_at: Timestamp,
+    /// When it last read a new message that was not flagged `sick`, by its own clock.
+    alive_local: Option<Timestamp>,
     /// The last contact. `None` if every message so far was flagged `isolated` or `sick`.
     contact: Option<HeardAt>,
 }
@@ -207,6 +209,11 @@ impl Truth {
     /// Like `last_heard`, but by the clock of process `to`.
     pub fn last_heard_local(&self, to: usize, from: usize) -> Option<Timestamp> {
         self.heard_of(to, from)?.contact.map(|heard| heard.last_local)
+    }
+
+    /// Like `last_heard_local`, but messages flagged `isolated` count too.
+    pub(crate) fn last_alive_local(&self, to: usize, from: usize) -> Option<Timestamp> {
+        self.heard_of(to, from)?.alive_local
     }
 
     /// When process `to` last read a new message of process `from`, even one that is no contact.
@@ -352,6 +359,9 @@ impl Truth {
         heard.newest[channel] = heard.newest[channel].max(head.number);
         if is_fresh {
             heard.read_at = now;
+            if !head.flags.sick {
+                heard.alive_local = Some(hearer.clock.local(now));
+            }
         }
         if !is_fresh || head.flags.isolated || head.flags.sick {
             return;

@@ -15,7 +15,15 @@ use crate::{
 
 /// Like [`Client::view`], for a caller that routes nothing by it. The member need not test its links then.
 pub async fn peek_view(client: &Client) -> Result<View, Error> {
-    let query = serde_json::json!({ "follows": false });
+    view_with(client, serde_json::json!({ "follows": false })).await
+}
+
+/// Like [`peek_view`], with the members that are held for followers.
+pub async fn peek_list(client: &Client) -> Result<View, Error> {
+    view_with(client, serde_json::json!({ "follows": false, "held": true })).await
+}
+
+async fn view_with(client: &Client, query: serde_json::Value) -> Result<View, Error> {
     let (asked, body) = Box::pin(client.exchange(routes::VIEW.spec, "", query)).await?;
     super::parse(&body).map_err(|kind| asked.error(kind))
 }

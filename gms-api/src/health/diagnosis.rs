@@ -174,14 +174,22 @@ impl<'a> Grouping<'a> {
 fn healthy(health: &Health, members: &[Member]) -> String {
     let all = format!("{} member{}", health.members, if health.members == 1 { "" } else { "s" });
     // These don't harm the cluster, but "healthy" alone would hide them.
-    let idle = [Service::Failing, Service::Quiet, Service::Draining].into_iter().filter_map(|state| {
+    let idle = [Service::Failing, Service::Draining].into_iter().filter_map(|state| {
         let count = members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
         (count > 0).then(|| format!("{count} {state}"))
     });
     // A members-only cluster heals itself after any loss.
     let is_fragile = health.quorum.may_lose == 0 && !health.members_only && health.members != 1;
     let risk = if is_fragile { ", but no voter may fail" } else { "" };
+    let mut quiet: Vec<_> =
+        members.iter().filter(|it| it.quiet == Some(true)).map(|it| it.name.clone()).collect();
+    quiet.sort_unstable();
     match (some(idle), health.quorum.may_lose) {
+        (idle, _) if !quiet.is_empty() => {
+            let verb = if quiet.len() == 1 { "is" } else { "are" };
+            let idle = if idle.is_empty() { idle } else { format!("{idle} among ") };
+            format!("{} {verb} quiet; the cluster works, with {idle}{all}{risk}", some(quiet.into_iter()))
+        }
         (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}{risk}"),
         (_, 0) => all + risk,
         _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),

@@ -19,7 +19,7 @@ use gms_core::clock;
 use super::watch::watch;
 use crate::args::{MembersArgs, StatusFilter};
 use crate::exit::{Code, Failure};
-use crate::render::{members_table, show, stale_note};
+use crate::render::{as_heard, members_table, show, stale_note};
 use crate::{output, remote};
 use program::Delivery;
 use selection::{Recent, is_same, select};
@@ -146,8 +146,9 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
         Err(why) if view.members.is_empty() || view.state == gms_api::State::Resting => why,
         Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
         _ => {
-            let table =
-                |members: &[Member], paint| members_table(members, paint) + &stale_note(view.stale, paint);
+            let table = |members: &[Member], paint| {
+                members_table(&as_heard(view, members), paint) + &stale_note(view.stale, paint)
+            };
             return Ok(show(members.as_slice(), args.list.json, table));
         }
     };

@@ -21,8 +21,8 @@ pub(crate) use jobs::{job_text, jobs_table, roles_table, top_rows};
 pub(crate) use label::step_sentence;
 pub(crate) use past::{absences_text, history_text, job_story_text, story_text};
 pub(crate) use table::{
-    aligned, certificates_table, keys_table, member_status, members_table, seeds_table, stale_note,
-    tags_text, versions_table, view_text,
+    aligned, as_heard, certificates_table, keys_table, member_status, member_tone, members_table,
+    seeds_table, silence_cell, stale_note, status_cell, tags_text, versions_table, view_text,
 };
 
 /// The value as JSON for programs, or as `text` makes it for people from its escaped strings.

@@ -9,6 +9,9 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
 
+/// Up to this size, every member sends heartbeats to every other.
+const ALL_HEARD_MAX: usize = 32;
+
 const HEADINGS: [&str; 11] = [
     "NAME",
     "STATUS",
@@ -32,14 +35,7 @@ pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
         rows.iter_mut().for_each(|row| row[HEADINGS.len() - 1].clear());
     }
     let lines = aligned(&rows);
-    let tones = members.iter().map(|member| match member.status {
-        MemberStatus::Alive if member.quiet == Some(true) || member.service == Some(Service::Failing) => {
-            Tone::Warn
-        }
-        MemberStatus::Alive => Tone::Plain,
-        MemberStatus::Checking => Tone::Warn,
-        _ => Tone::Bad,
-    });
+    let tones = members.iter().map(member_tone);
     let rows = lines[1..].iter().zip(tones).map(|(line, tone)| paint.tone(tone, line));
     std::iter::once(paint.dim(&lines[0])).chain(rows).collect::<Vec<_>>().join("\n")
 }
@@ -60,6 +56,46 @@ pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
+/// Prepares members of `view` for a table. The dashboard's `distrust` has the same rule.
+///
+/// A member without a majority can't finish a check, and gives no early warning if it hears nobody.
+/// It knows only how long each peer has been silent.
+pub(crate) fn as_heard(view: &View, members: &[Member]) -> Vec<Member> {
+    // Polled members are silent for 0.6 member timeouts even when all is well.
+    let usual_ms = view.timing.member_timeout_ms.to_duration().as_millis() * 65 / 100;
+    let mut members = members.to_vec();
+    for peer in members.iter_mut().filter(|it| view.stale == Some(true) && it.name != view.me) {
+        if peer.quiet == Some(true) || u128::from(peer.silent_for_ms) > usual_ms {
+            (peer.status, peer.quiet) = (MemberStatus::Alive, Some(true));
+        } else if peer.silent_for_ms == 0 && view.members.len() > ALL_HEARD_MAX {
+            peer.status = MemberStatus::Unknown("unknown".into());
+        }
+    }
+    members
+}
+
+/// The cell `STATUS`.
+pub(crate) fn status_cell(member: &Member) -> String {
+    let is_heard = member.status == MemberStatus::Alive && member.quiet != Some(true);
+    let is_leaving = is_heard && member.service == Some(Service::Leaving);
+    String::from(if is_leaving { "leaving" } else { member_status(member) })
+}
+
+/// The cell `SILENT`. Nobody times the silence of a held member, or of one that only the voters hear.
+pub(crate) fn silence_cell(member: &Member) -> String {
+    let is_timed = member.silent_for_ms > 0 || !matches!(member_status(member), "quiet" | "unknown");
+    cell(is_timed.then(|| gms_text::millis(member.silent_for_ms)))
+}
+
+pub(crate) fn member_tone(member: &Member) -> Tone {
+    match member_status(member) {
+        "suspect" => Tone::Bad,
+        "quiet" | "failing" | "checking" => Tone::Warn,
+        _ => Tone::Plain,
+    }
+}
+
+/// The word that `--status` selects a member by.
 pub(crate) fn member_status(member: &Member) -> &str {
     match member.status {
         MemberStatus::Alive if member.quiet == Some(true) => "quiet",
@@ -73,12 +109,12 @@ pub(crate) fn member_status(member: &Member) -> &str {
 fn row(member: &Member) -> [String; 11] {
     [
         member.name.clone(),
-        member_status(member).to_owned(),
+        status_cell(member),
         member.role.to_string(),
         member.addr.clone(),
         cell(member.seed.as_ref().map(|_| "yes")),
         format!("view {}", member.joined_in_view),
-        gms_text::millis(member.silent_for_ms),
+        silence_cell(member),
         cell(member.watched_by.as_ref()),
         cell(member.rtt_us.map(gms_text::micros)),
         format!("{:.1}% / {:.1}%", member.loss_in * 100.0, member.loss_out * 100.0),
@@ -124,7 +160,7 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
         quorum.reachable, quorum.seeds, quorum.needed, quorum.may_lose
     );
     out.push_str(&vote_lines(view.voters.as_ref(), &contact));
-    out + "\n" + &members_table(&view.members, paint) + &stale_note(view.stale, paint)
+    out + "\n" + &members_table(&as_heard(view, &view.members), paint) + &stale_note(view.stale, paint)
 }
 
 /// The lines on the voters, and on the spares of replicas. `contact` says how many are reachable.

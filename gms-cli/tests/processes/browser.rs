@@ -2,6 +2,8 @@
 //!
 //! Run these tests apart from the others, whose members a browser would starve.
 
+mod cuts;
+
 use std::net::TcpStream;
 
 use crate::advice::replicas::replica;
@@ -125,7 +127,7 @@ fn the_page_shows_a_death_without_a_reload() {
     members[1].signal(Signal::STOP);
     browser.wait_text("verdict", "text.startsWith('No majority: 2 of 3 voters are down')");
     let green = "document.querySelectorAll('#members .alive, #marks .alive').length";
-    browser.wait_text("members", &format!("text.includes('m2silent') && {green} === 2"));
+    browser.wait_text("members", &format!("text.includes('m2quiet') && {green} === 2"));
     members[0].signal(Signal::KILL);
     browser.wait_text("verdict", &format!("text.includes('does not answer') && {green} === 0"));
 }
@@ -147,7 +149,7 @@ fn a_heard_peer_is_not_silent_without_a_majority() {
     let orange = "document.querySelectorAll('#watches .doubt').length";
     browser.wait_text(
         "members",
-        &format!("text.includes('m0silent') && text.includes('m2unknown') && {orange} === 1"),
+        &format!("text.includes('m0quiet') && text.includes('m2alive') && {orange} === 1"),
     );
 }
 
@@ -199,6 +201,7 @@ fn the_page_marks_quiet_and_unknown_members() {
     browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");
     other.signal(Signal::STOP);
     browser.wait_text("members", "text.startsWith('otherquiet') && document.querySelector('#marks .quiet')");
+    browser.wait_text("verdict", "text.startsWith('other is quiet')");
 
     seed.end_by(Signal::KILL);
     let _joining = start("joining", &format!("--http {http} --join {}", other.addr));

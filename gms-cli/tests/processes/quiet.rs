@@ -115,3 +115,19 @@ fn planned_absences_log_no_warning() {
     let first = voter.wait_log("went quiet");
     assert!(first.contains("m3 (") && !first.contains("m1 (") && !first.contains("m2 ("), "{first}");
 }
+
+#[test]
+fn a_heard_peer_shows_no_silence_without_majority() {
+    let hosts = Cluster::new(3);
+    let members = [0, 1, 2].map(|n| hosts.run(n, &format!("--join {}", hosts.addrs[0])));
+    wait_one_view(members.iter());
+    members[0].signal(Signal::STOP);
+    let silence =
+        |name: &str| members[1].get(&format!("/v1/members/{name}"))["silent_for_ms"].as_u64().unwrap();
+    until(
+        "only the voter is silent",
+        || ["m0", "m2"].map(silence),
+        |[lost, heard]| *lost > 2500 && *heard < 500,
+    );
+    assert_has(&eventually(&mut ask(&members[1], "members"), 6, "m2    alive"), &["m0    quiet"]);
+}

@@ -95,7 +95,8 @@ pub struct MemberRow {
     /// The member's health, as the reporting member sees it.
     pub status: MemberStatus,
     /// Time since the last contact. Zero for this member, and for members that send it no
-    /// heartbeats: in a large view, or soon after a join over QUIC.
+    /// heartbeats: in a large view, or soon after a join over QUIC. While this member is isolated,
+    /// the heartbeats of other isolated members count too.
     pub silent_for: Duration,
     /// Name of the member that watches it, as the ring says.
     pub watched_by: Option<String>,

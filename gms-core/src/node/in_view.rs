@@ -474,6 +474,7 @@ impl InView {
         let members = self.facts.view.members();
         let names: Vec<&str> = members.iter().map(|m| m.member.name.as_str()).collect();
         let is_suspect = |index: usize| self.health.is_suspect(&members[index].member.id);
+        let is_isolated = self.state(false) == State::Isolated;
         let rows = members.iter().enumerate().map(|(index, m)| {
             let is_me = m.member.id == self.facts.me.id;
             let record = self.facts.contacts.at(index);
@@ -482,7 +483,11 @@ impl InView {
             let is_measured =
                 record.is_expected() || record.is_heard(now, self.facts.timing().member_timeout);
             let polled = self.early_warning.polled_silent_since(record).filter(|_| !record.is_expected());
-            let silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
+            let mut silence = polled.map_or_else(|| record.silence(now), |since| now.since(since));
+            // The peers on our side lack a majority too, so their heartbeats don't count as contact.
+            if is_isolated && let Some(heard) = record.last_heard() {
+                silence = silence.min(now.since(heard));
+            }
             // Only the next datagram would show the gap in the numbers.
             let timeout = self.facts.timing().member_timeout;
             let is_dead = !is_me && silence > timeout && !record.is_heard(now, timeout);

@@ -13,9 +13,13 @@ use crate::problem::Problem;
 const REASON_BYTES_MAX: usize = 512;
 
 pub(super) async fn view(Call { app, head, .. }: Call) -> Result<View, Problem> {
+    let has = |pair: &str| head.uri.query().is_some_and(|query| query.split('&').any(|it| it == pair));
     // The answer says who is quiet, so only the caller knows that it is no follower.
-    if !head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "follows=false")) {
+    let follows = !has("follows=false");
+    if follows {
         app.control.note_follower();
+    }
+    if follows || has("held=true") {
         return Ok(followed_view(&app).await?.0);
     }
     Ok(app.present_state().await?.view)

@@ -3,13 +3,15 @@
 //! Such a message is a *contact*. If duplicates or a third member's word counted too, they could
 //! keep a dead member in the cluster. So the silence in a member's status must be at least the time
 //! since the last contact that the simulator saw. A member that was paused is exempt, because it
-//! rightly subtracts the pause.
+//! rightly subtracts the pause. An isolated member removes nobody, and its status also counts new
+//! messages of isolated peers.
 //!
 //! Rule numbers refer to `docs/protocol.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gms_core::event::State;
 use gms_core::protocol::message::DatagramBody;
 use gms_core::protocol::reach;
 use gms_core::trace::StepKind;
@@ -65,8 +67,10 @@ impl ContactIsFirstHand {
         let (Some(of), Some(since)) = (look.process_of(id).filter(|of| *of != by), since) else {
             return Ok(());
         };
-        let heard = look.truth.last_heard_local(by, of).map_or(since, |heard| heard.max(since));
-        let is_moved = self.paused.get(&by).is_some_and(|at| *at >= heard);
+        let contact = look.truth.last_heard_local(by, of).map_or(since, |heard| heard.max(since));
+        let alive = look.truth.last_alive_local(by, of).filter(|_| process.node().state() == State::Isolated);
+        let heard = alive.map_or(contact, |alive| alive.max(contact));
+        let is_moved = self.paused.get(&by).is_some_and(|at| *at >= contact);
         let silent = process.clock.local(look.now).since(heard);
         if self.tally.admit(Exemption::Paused.when(is_moved)).is_none() || told >= silent {
             return Ok(());

@@ -222,7 +222,7 @@ fn refuses(facts: &Facts<'_>, seed: &Seed) -> bool {
 }
 
 fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
-    // Heartbeats of a peer that also lacks a majority don't end its silence, so prefer the early warning.
+    // Up to 0.1.8, a peer that also lacks a majority seems silent. So prefer the early warning.
     if view.members.iter().any(|it| it.quiet == Some(true)) {
         return member.quiet == Some(true);
     }

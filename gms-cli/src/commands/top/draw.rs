@@ -1,13 +1,15 @@
 //! Draws the screen of `gms top`: text first, so that it says the same without colours.
 
-use gms_api::{Cause, Event, Member, MemberStatus, Roles, View};
+use gms_api::{Cause, Event, Roles, View};
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
 use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
-use crate::render::{Tone, aligned, event_tone, grade_word, member_status, top_rows};
+use crate::render::{
+    Tone, aligned, as_heard, event_tone, grade_word, member_tone, silence_cell, status_cell, top_rows,
+};
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
 const LIST_LINES_MIN: usize = 4;
@@ -147,9 +149,7 @@ fn causes(causes: &[Cause], width: usize, most: usize) -> Vec<Row> {
 
 /// The members in ring order, under a title.
 fn members(view: &View) -> Vec<Row> {
-    let members = &view.members;
-    // A member that is cut off can't judge others.
-    let is_unknown = |it: &Member| view.stale == Some(true) && it.name != view.me;
+    let members = as_heard(view, &view.members);
     let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
     let mut cells = vec![
         ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
@@ -158,20 +158,16 @@ fn members(view: &View) -> Vec<Row> {
         let watched = members.iter().find(|other| other.watched_by.as_ref() == Some(&member.name));
         [
             short(&member.name),
-            if is_unknown(member) { "unknown" } else { member_status(member) }.into(),
+            status_cell(member),
             member.role.to_string(),
             if member.seed.is_some() { "yes" } else { "-" }.into(),
-            gms_text::millis(member.silent_for_ms),
+            silence_cell(member),
             member.rtt_us.map_or_else(|| "-".into(), gms_text::micros),
             format!("{} / {}", percent(member.loss_in), percent(member.loss_out)),
             watched.map_or_else(|| "-".into(), |it| short(&it.name)),
         ]
     }));
-    let tones = members.iter().map(|member| match member.status {
-        MemberStatus::Alive => Tone::Plain,
-        MemberStatus::Checking => Tone::Warn,
-        _ => Tone::Bad,
-    });
+    let tones = members.iter().map(member_tone);
     aligned(&cells).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
 }
 

@@ -52,7 +52,7 @@ pub(super) struct State {
 pub(super) fn ask(client: &Blocking) -> Result<State, Failure> {
     let health = status::ask(client)?;
     let answers =
-        client.ask(async |client| Ok((gms_api::internal::peek_view(client).await?, client.owners().await?)));
+        client.ask(async |client| Ok((gms_api::internal::peek_list(client).await?, client.owners().await?)));
     let (view, roles) = answers.map_err(status::no_answer)?;
     Ok(State { view, health, roles })
 }

@@ -149,9 +149,16 @@ fn keys_open_help_and_quit() {
 }
 
 #[test]
-fn an_isolated_member_calls_no_peer_alive() {
+fn an_isolated_member_calls_only_heard_peers_alive() {
     let mut screen = troubled();
     screen.state.view.stale = Some(true);
+    screen.state.view.members[1].silent_for_ms = 4000;
     let text = drawn(&mut screen, 80, 24).join("\n");
-    assert!(text.contains("a       alive") && text.contains("c       unknown"), "{text}");
+    assert!(text.contains("b       quiet") && text.contains("c       alive"), "{text}");
+    // Among so many, most peers send it no heartbeats.
+    let mut screen = large(40);
+    screen.state.view.stale = Some(true);
+    screen.state.view.members[0].silent_for_ms = 0;
+    let text = drawn(&mut screen, 80, 24).join("\n");
+    assert!(text.contains("m0      unknown"), "{text}");
 }

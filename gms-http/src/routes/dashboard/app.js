@@ -13,6 +13,10 @@ const RESERVED_MS = 60000;
 // Up to this many members there is room for arrows and level names in the ring, and for names at all.
 const ARROWS_MAX = 40;
 const NAMES_MAX = 128;
+// Up to this size, every member sends heartbeats to every other.
+const ALL_HEARD_MAX = 32;
+// How many quiet members the headline names.
+const NAMED_MAX = 5;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
 // Steps of the protocol. Another event says what each one means for the cluster.
@@ -45,7 +49,7 @@ async function refresh() {
   asking = true;
   clearTimeout(timer);
   try {
-    const answers = await Promise.all(["/v1/view?follows=false", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
+    const answers = await Promise.all(["/v1/view?follows=false&held=true", "/v1/roles", "/v1/timeline", "/v1/status"].map(get));
     takeView(answers[0]);
     roles = answers[1];
     takeTimeline(answers[2]);
@@ -56,7 +60,7 @@ async function refresh() {
     roles = { roles: roles.roles.map(outdated), stale: true };
     if (view) {
       view.stale = true;
-      distrust(view.members);
+      for (const member of view.members) member.status = "unknown";
       draw();
     }
     judge("gone", "This member does not answer.", `Look at its log, or open this page at another member. (${error.message})`);
@@ -96,17 +100,18 @@ function assignSlots() {
   slots = slots.filter((slot) => now - slot.listedAt < kept);
 }
 
-// A member that is cut off can't judge others. It knows only how long they have been silent.
-// Polled members are silent for 0.6 member timeouts even when all is well.
+// A member without a majority knows only how long each peer has been silent.
+// `gms members` and `gms top` have the same rule, in `as_heard`.
 function distrust(members) {
-  // That silence also grows for a heard peer that lacks a majority too. The early warning tells them apart.
-  const hasWarnings = members.some((member) => member.quiet);
   for (const member of members) {
-    const isSilent = hasWarnings ? member.quiet : member.silent_for_ms > view.timing.member_timeout_ms * 0.65;
-    member.status = isSilent ? "silent" : "unknown";
+    // Polled members are silent for 0.6 member timeouts even when all is well.
+    if (member.quiet || member.silent_for_ms > view.timing.member_timeout_ms * 0.65) member.status = "quiet";
+    else if (!member.silent_for_ms && view.members.length > ALL_HEARD_MAX) member.status = "unknown";
   }
 }
 
+// Nobody times the silence of a held member, or of one that only the voters hear.
+const isTimed = (member) => member.silent_for_ms > 0 || !["quiet", "unknown"].includes(member.status);
 const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
 const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
 
@@ -122,14 +127,24 @@ function judge(tone, verdict, advice, others = []) {
   $("advice").textContent = advice;
 }
 
+// Adds the quiet members, if the headline is about something else.
+function withQuiet(headline, quiet) {
+  const words = headline.split(/[,.:;]?(?: |$)/);
+  const named = quiet.slice(0, NAMED_MAX);
+  if (named.every((name) => words.includes(name))) return headline;
+  const more = quiet.length > NAMED_MAX ? ` and ${quiet.length - NAMED_MAX} more` : "";
+  return `${headline} ${named.join(", ")}${more} ${quiet.length === 1 ? "is" : "are"} quiet.`;
+}
+
 function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host } }) {
+  const quiet = view.members.filter(({ status }) => status === "quiet").map(({ name }) => name).sort();
   if (worst) {
     const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
-    return judge(tone, `${word}: ${headline}`, adviceOf(worst), others);
+    return judge(tone, withQuiet(`${word}: ${headline}`, quiet), adviceOf(worst), others);
   }
   // These don't harm the cluster, so status stays healthy. But a green page would hide them.
-  const hasTrouble = view.members.some(({ service }) => ["failing", "quiet"].includes(service));
-  judge(hasTrouble ? "doubt" : "alive", `Healthy: ${headline}.`, [
+  const hasTrouble = quiet.length || view.members.some(({ service }) => ["failing", "quiet"].includes(service));
+  judge(hasTrouble ? "doubt" : "alive", quiet.length ? withQuiet(`${headline}.`, quiet) : `Healthy: ${headline}.`, [
     ...one_host.map((phrase) => `One host: ${phrase}.`),
     // These two pass by themselves.
     ...notes.map(({ kind, what, next }) => ["member_missing", "voters_changing"].includes(kind) ? what : `${what} Next: ${next}.`),
@@ -236,7 +251,7 @@ function drawMembers() {
       node("td", { class: toneOf(member) }, member.status === "alive" && member.drains ? "draining" : member.status),
       node("td", { class: "wrap" }, ...tagsOf(member).map((tag) => node("span", { class: "tag", title: tag }, tag))),
       node("td", {}, member.addr),
-      ...[ms(member.silent_for_ms), member.rtt_us === null ? "" : `${(member.rtt_us / 1000).toFixed(1)} ms`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
+      ...[isTimed(member) ? ms(member.silent_for_ms) : "", member.rtt_us === null ? "" : `${(member.rtt_us / 1000).toFixed(1)} ms`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
         .map((value) => node("td", { class: "number" }, value)))));
   if (focused) document.querySelector(`[data-member="${CSS.escape(focused)}"]`)?.focus();
   const doubt = view.members.length ? "This is the last known list." : "The members are unknown until this member has joined.";
@@ -258,7 +273,8 @@ function noteDeaths({ token, at, crashed, joined, removals = [], expulsions = []
 
 function drawDeaths() {
   for (const [key, { at }] of deaths) if (memberNow() - Date.parse(at) > RECENT_MS) deaths.delete(key);
-  const listed = new Set(view.members.map((member) => member.name));
+  // A member that is only held for followers is not back.
+  const listed = new Set(view.members.filter(isTimed).map((member) => member.name));
   const rows = [...deaths.values()].sort((one, other) => other.at.localeCompare(one.at)).slice(0, ROWS_MAX);
   $("dead").hidden = !rows.length;
   $("deaths").replaceChildren(...rows.map(({ name, at, cause, detail }) => node("tr", {},
