@@ -184,7 +184,7 @@ async fn let_peer_dial(shared: &Shared, to: SocketAddr, attempt: &Dial) {
 
 /// Completes an outgoing handshake.
 //= docs/protocol.md#wr-6
-async fn shake_hands(
+pub(crate) async fn shake_hands(
     shared: &Shared,
     mut connecting: Connecting,
     attempt: &Dial,

@@ -22,6 +22,7 @@ use crate::dates;
 use crate::end::CloseCode;
 use crate::expiry::Reminders;
 use crate::limits::{CLOSE_MAX, DATAGRAM_BUFFER, Limits};
+use crate::renewal;
 use crate::shared::Shared;
 use crate::socket::SharedSocket;
 use crate::tcp;
@@ -67,6 +68,7 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
         Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(QuietRuntime))?;
     let shared = Arc::new(Shared::new(endpoint.clone(), &socket, mapped, own, tls, limits, sharing));
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
+    runtime.spawn(renewal::replace_outdated_links(Arc::clone(&shared)));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));
     runtime.spawn(crate::error_queue::read(Arc::clone(&shared), io));
     if let Some(listener) = listener {
@@ -112,8 +114,7 @@ async fn flush(shared: &Shared) {
     }
 }
 
-/// Warns of certificates that expire soon or have expired. After each reload, it also rechecks the
-/// peers whose certificates had expired.
+/// Warns of certificates that expire soon or have expired.
 async fn warn_of_expiry(shared: Arc<Shared>) {
     loop {
         let mut reminders = Reminders::new(shared.tls().in_use.clone());
@@ -127,7 +128,6 @@ async fn warn_of_expiry(shared: Arc<Shared>) {
                 () = shared.replaced.notified() => break,
             }
         }
-        shared.retry_expired_peers();
     }
 }
 

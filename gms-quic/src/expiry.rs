@@ -55,7 +55,7 @@ impl CertificateInfo {
         let (whose, effect) = match self.part {
             TlsPart::Ca => (
                 "the CA certificate",
-                "members that run go on to trust it, but none starts with it, or takes it when its files are read again",
+                "members that run go on to trust it, but none starts with it, or takes a new certificate from it",
             ),
             _ if self.is_ca => ("the intermediate certificate", "new connections fail"),
             TlsPart::Cert | TlsPart::Key => ("this member's certificate", "new connections fail"),

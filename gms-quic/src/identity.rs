@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use gms_x509::Authorities;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -54,6 +55,8 @@ pub(crate) struct Material {
     pub(crate) credentials: Option<Credentials>,
     /// Finds the CA that signed a certificate, for status and reloads. `None` if self-signed.
     pub(crate) trust: Option<Trust>,
+    /// The same with the CAs that were left out, if there are any. It judges only open connections.
+    pub(crate) listed: Option<Trust>,
     /// The input from which the keys for stateless resets and connection ids are derived.
     pub(crate) secret: Vec<u8>,
     /// Warnings to log.
@@ -64,13 +67,26 @@ pub(crate) struct Material {
     pub(crate) left_out: Vec<CertificateInfo>,
 }
 
+/// A certificate in the CA file.
+struct Ca {
+    der: CertificateDer<'static>,
+    info: CertificateInfo,
+    /// Why handshakes leave it out.
+    fault: Option<TlsFault>,
+}
+
 impl Identity {
     /// Generates a certificate, or reads the files and verifies that peers in `cluster` would
-    /// accept them.
-    pub(crate) fn load(&self, cluster: &str, provider: &Arc<CryptoProvider>) -> Result<Material, TlsError> {
+    /// accept them. `before` is what a reload replaces.
+    pub(crate) fn load(
+        &self,
+        cluster: &str,
+        provider: &Arc<CryptoProvider>,
+        before: Option<&Credentials>,
+    ) -> Result<Material, TlsError> {
         match self {
             Self::SelfSigned => self_signed(cluster),
-            Self::Files(files) => files.load(cluster, provider),
+            Self::Files(files) => files.load(cluster, provider, before),
         }
     }
 }
@@ -84,6 +100,7 @@ fn self_signed(cluster: &str) -> Result<Material, TlsError> {
         key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
         credentials: None,
         trust: None,
+        listed: None,
         // The throwaway key changes at each restart, so use the cluster name, although it is not
         // secret. A restarted process can then send valid stateless resets for our connections.
         secret: cluster.as_bytes().to_vec(),
@@ -100,10 +117,15 @@ impl TlsFiles {
     ///
     /// Names the file that is unreadable, has expired or does not fit the others.
     pub fn check(&self, cluster: &str) -> Result<(), TlsError> {
-        self.load(cluster, &Arc::new(rustls::crypto::ring::default_provider())).map(drop)
+        self.load(cluster, &Arc::new(rustls::crypto::ring::default_provider()), None).map(drop)
     }
 
-    fn load(&self, cluster: &str, provider: &Arc<CryptoProvider>) -> Result<Material, TlsError> {
+    fn load(
+        &self,
+        cluster: &str,
+        provider: &Arc<CryptoProvider>,
+        before: Option<&Credentials>,
+    ) -> Result<Material, TlsError> {
         let own = |fault: TlsFault| fault.of(TlsPart::Cert, &self.cert);
         let chain = certificates(TlsPart::Cert, &self.cert)?;
         let key = private_key(&self.key)?;
@@ -112,14 +134,23 @@ impl TlsFiles {
         if in_use.first().is_some_and(|own| own.is_ca) {
             return Err(own(TlsFault::IsAuthority));
         }
-        let mut left_out = Vec::new();
-        let (roots, trusted, cas) = self.authorities(dates::now(), &mut left_out)?;
-        notes.extend(left_out.iter().map(|(info, fault)| {
-            let subject = &info.subject;
-            format!("{} {}: the CA {subject:?} is not trusted: {fault}", TlsPart::Ca, self.ca.display())
-        }));
-        let has_authority = trusted.iter().any(|root| root.is_ca);
-        in_use.extend(trusted);
+        let mut all = self.authorities()?;
+        keep_own_authority(&mut all, &chain, before).map_err(own)?;
+        let (mut roots, mut cas, mut left_out) = (RootCertStore::empty(), Vec::new(), Vec::new());
+        for Ca { der, info, fault } in &all {
+            if let Some(fault) = fault {
+                let (file, subject) = (self.ca.display(), &info.subject);
+                notes.push(format!("{} {file}: the CA {subject:?} is not trusted: {fault}", TlsPart::Ca));
+                left_out.push(info.clone());
+                continue;
+            }
+            roots
+                .add(der.clone())
+                .map_err(|error| TlsFault::Unusable(error.to_string()).of(TlsPart::Ca, &self.ca))?;
+            cas.push(der.clone());
+            in_use.push(info.clone());
+        }
+        let has_authority = all.iter().any(|ca| ca.fault.is_none() && ca.info.is_ca);
         self.verify_key_matches(&chain, &key, provider)?;
         let credentials =
             Credentials { chain, roots: Arc::new(roots), name: naming::certificate_name(cluster) };
@@ -134,46 +165,34 @@ impl TlsFiles {
         let secret = key.secret_der().to_vec();
         let trust = Trust::new(&credentials.chain, &cas).ok_or_else(|| own(TlsFault::NoCertificate))?;
         in_use.retain(|it| trust.uses(it));
+        let all: Vec<_> = all.into_iter().map(|ca| ca.der).collect();
+        let listed = if left_out.is_empty() { None } else { Trust::new(&credentials.chain, &all) };
         Ok(Material {
             chain: credentials.chain.clone(),
             key,
             credentials: Some(credentials),
             trust: Some(trust),
+            listed,
             secret,
             notes,
             in_use,
-            left_out: left_out.into_iter().map(|(info, _)| info).collect(),
+            left_out,
         })
     }
 
-    /// Loads the CAs that are valid at `now`, and adds the others to `left_out`. Fails if none is
-    /// valid.
+    /// Reads the CAs, and judges their dates. Fails if none is valid.
     //= docs/protocol.md#wr-6
-    fn authorities(
-        &self,
-        now: u64,
-        left_out: &mut Vec<(CertificateInfo, TlsFault)>,
-    ) -> Result<(RootCertStore, Vec<CertificateInfo>, Vec<CertificateDer<'static>>), TlsError> {
-        let ca = |fault: TlsFault| fault.of(TlsPart::Ca, &self.ca);
+    fn authorities(&self) -> Result<Vec<Ca>, TlsError> {
         let certificates = certificates(TlsPart::Ca, &self.ca)?;
-        let described = describe(TlsPart::Ca, &self.ca, &certificates)?;
-        let (mut roots, mut trusted, mut cas) = (RootCertStore::empty(), Vec::new(), Vec::new());
-        for (certificate, info) in certificates.into_iter().zip(described) {
-            match info.fault(now) {
-                Some(fault) => left_out.push((info, fault)),
-                None => {
-                    cas.push(certificate.clone());
-                    roots.add(certificate).map_err(|error| ca(TlsFault::Unusable(error.to_string())))?;
-                    trusted.push(info);
-                }
-            }
+        let (described, now) = (describe(TlsPart::Ca, &self.ca, &certificates)?, dates::now());
+        let pairs = certificates.into_iter().zip(described);
+        let all: Vec<_> = pairs.map(|(der, info)| Ca { der, fault: info.fault(now), info }).collect();
+        if all.iter().any(|ca| ca.fault.is_none()) {
+            return Ok(all);
         }
-        if trusted.is_empty() {
-            // Report the CA with the latest expiry, which is most likely the intended one.
-            let last = left_out.iter().max_by_key(|(info, _)| info.not_after);
-            return Err(ca(last.map_or(TlsFault::NoCertificate, |(_, fault)| fault.clone())));
-        }
-        Ok((roots, trusted, cas))
+        // Report the CA with the latest expiry, which is most likely the intended one.
+        let last = all.into_iter().max_by_key(|ca| ca.info.not_after).and_then(|ca| ca.fault);
+        Err(last.unwrap_or(TlsFault::NoCertificate).of(TlsPart::Ca, &self.ca))
     }
 
     fn verify_key_matches(
@@ -188,6 +207,34 @@ impl TlsFiles {
             Err(error) => TlsFault::Unusable(error.to_string()),
         };
         Err(fault.of(TlsPart::Key, &self.key))
+    }
+}
+
+/// Lets a running member add a new CA after its own has expired, which is the first step of replacing it.
+///
+/// The expired CA stays trusted until the member's certificate changes. That lets nobody new in, because
+/// refusing the files would leave that CA in use too. Any other use of a CA outside its dates is an error.
+//= docs/protocol.md#wr-6
+fn keep_own_authority(
+    all: &mut [Ca],
+    chain: &[CertificateDer<'static>],
+    before: Option<&Credentials>,
+) -> Result<(), TlsFault> {
+    let has_signed = |ca: &Ca| {
+        Authorities::new(std::slice::from_ref(&ca.der))
+            .is_some_and(|it| it.path(chain, dates::now()).is_some())
+    };
+    let signers = all.iter_mut().filter(|ca| has_signed(ca));
+    // A CA that was renewed with the same key fits twice, and then the valid one counts.
+    let Some(ca) = signers.max_by_key(|ca| (ca.fault.is_none(), ca.info.not_after)) else { return Ok(()) };
+    if before.is_some_and(|it| it.chain == chain && it.trusts(&ca.der)) {
+        ca.fault = None;
+    }
+    let subject = ca.info.subject.clone();
+    match ca.fault.clone() {
+        Some(TlsFault::Expired { at }) => Err(TlsFault::AuthorityExpired { subject, at }),
+        Some(TlsFault::NotYetValid { at }) => Err(TlsFault::AuthorityNotYetValid { subject, at }),
+        _ => Ok(()),
     }
 }
 

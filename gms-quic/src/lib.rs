@@ -42,6 +42,7 @@
 //! ```text
 //! transport -> event_loop -> accept, watch -> connections -> streams, tcp -> shared
 //!                            accept -> check -> tcp
+//!                            renewal -> connections
 //! transport -> single_use -> check, connections
 //! shared -> peers -> link -> outbox
 //! transport -> reload -> shared
@@ -70,6 +71,7 @@ mod naming;
 mod outbox;
 mod peers;
 mod reload;
+mod renewal;
 mod report;
 mod shared;
 mod shutdown;

@@ -3,7 +3,7 @@
 //! It carries all messages except liveness checks, which open their own connections.
 
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use gms_core::member::canonical;
@@ -45,6 +45,9 @@ pub(crate) struct Link {
     pub(crate) cut: Arc<Notify>,
     /// The peer's verified certificate.
     pub(crate) certificate: Mutex<Option<Certificate>>,
+    /// Why the last handshake for a successor was refused.
+    pub(crate) refusal: Mutex<Option<&'static str>>,
+    outdated: AtomicBool,
     end: watch::Sender<Option<LinkEnd>>,
 }
 
@@ -75,6 +78,8 @@ impl Link {
             retired: Notify::new(),
             cut,
             certificate: Mutex::default(),
+            refusal: Mutex::default(),
+            outdated: AtomicBool::new(false),
             end: watch::Sender::new(None),
         }
     }
@@ -84,6 +89,22 @@ impl Link {
             .peer_identity()
             .and_then(|it| it.downcast().ok())
             .map_or_else(Vec::new, |chain| *chain)
+    }
+
+    /// Whether the peer has renewed its certificate between the two handshakes.
+    pub(crate) fn has_other_certificate_than(&self, old: &Self) -> bool {
+        // Without a CA, only the accepting side shows one, so a difference would mean nothing.
+        let (new, old) = (self.chain(), old.chain());
+        !new.is_empty() && !old.is_empty() && new != old
+    }
+
+    /// Whether this member has replaced the certificate that it showed in the handshake.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.outdated.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_outdated(&self) {
+        self.outdated.store(true, Ordering::Relaxed);
     }
 
     /// Reports the end to the callers of [`Self::ended`]. Only the first call counts.

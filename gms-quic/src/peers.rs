@@ -6,7 +6,8 @@
 //!
 //! If two members dial each other at the same time, both must keep the same link. They keep the one
 //! with the lower rank, a random value that both ends derive from its TLS session. In any other
-//! case, a second link means that the peer has lost the first, so the new one wins.
+//! case, a second link means that the peer has lost the first or that one end has a new certificate, so
+//! the new one wins.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -138,11 +139,12 @@ impl Peers {
             Some(Peer::Linked(old)) => {
                 let old = Arc::clone(old);
                 // After simultaneous dials, both sides keep the lower rank. Otherwise the peer has
-                // lost the old link.
+                // lost the old link, or one side has renewed its certificate.
                 let together = old.dialled != link.dialled && started.since(old.since) < overlap;
                 let (kept, other) =
                     if together && old.rank < link.rank { (&old, link) } else { (link, &old) };
-                other.set_end(if together { LinkEnd::Replaced } else { LinkEnd::Broken });
+                let is_planned = together || old.is_outdated() || link.has_other_certificate_than(&old);
+                other.set_end(if is_planned { LinkEnd::Replaced } else { LinkEnd::Broken });
                 // The side that dialled the losing link closes it, after a grace period.
                 if other.dialled {
                     other.retired.notify_one();

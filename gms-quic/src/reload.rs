@@ -66,7 +66,8 @@ impl Certificates {
     /// Rereads the certificate files now. The transport also does that by itself when they change.
     ///
     /// It closes the connections of peers whose CA it no longer trusts. If its own certificate has
-    /// changed, it reconnects so that peers see the new one. It warns if the CA has changed.
+    /// changed, it makes new connections so that peers see it, and keeps each old one until its
+    /// successor works. It warns if the CA has changed.
     ///
     /// # Errors
     ///
@@ -74,10 +75,11 @@ impl Certificates {
     pub fn reload(&self) -> Result<(), TlsError> {
         let mut loaded = lock(&self.loaded);
         let found = contents(&self.identity);
-        let prepared = tls::prepare(&self.identity, &self.cluster, self.idle);
+        let before = self.shared.tls();
+        let prepared = tls::prepare(&self.identity, &self.cluster, self.idle, before.credentials.as_ref());
         *lock(&self.refusal) = prepared.as_ref().err().cloned();
         let (tls, _) = prepared?;
-        if let Some(trouble) = self.shared.tls().replaced_by(&tls) {
+        if let Some(trouble) = before.replaced_by(&tls) {
             tracing::warn!(target: "gms::quic", "{trouble}");
         }
         self.shared.replace_tls(tls);
@@ -90,6 +92,7 @@ impl Certificates {
         let peers = self.shared.peers();
         for link in peers.links().filter(|link| peers.is_in_use(link)) {
             status.peers.extend(lock(&link.certificate).clone().map(|certificate| (link.peer, certificate)));
+            status.refused_trials.extend(lock(&link.refusal).map(|why| (link.peer, why.to_owned())));
         }
         status.refusal = lock(&self.refusal).as_ref().map(ToString::to_string);
         Some(status)

@@ -69,6 +69,26 @@ pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
     Some((Misfit::Certificate, format!("{whose}: {why} ({reason})")))
 }
 
+/// Returns why TLS refused a handshake with a member, or `None` if it failed for another reason.
+///
+/// Status shows this, so it leaves out the library's text, which changes every second and may be the peer's.
+pub(crate) fn refusal(error: &ConnectionError) -> Option<&'static str> {
+    let (code, theirs) = match error {
+        ConnectionError::TransportError(error) => (u64::from(error.code), false),
+        ConnectionError::ConnectionClosed(close) => (u64::from(close.error_code), true),
+        _ => return None,
+    };
+    Some(match code {
+        CERTIFICATE_EXPIRED if theirs => "by its clock, this member's new certificate is not valid",
+        CERTIFICATE_EXPIRED => "its certificate has expired, or is not valid yet by this member's clock",
+        UNKNOWN_CA | DECRYPT_ERROR if theirs => "it does not trust the CA of this member's new certificate",
+        UNKNOWN_CA | DECRYPT_ERROR => "its certificate's CA has expired, or this member does not trust it",
+        _ if !(ALERTS..ALERTS + 256).contains(&code) => return None,
+        _ if theirs => "it refuses this member's new certificate",
+        _ => "this member refuses its certificate",
+    })
+}
+
 /// Counts and logs a failed handshake, if a mismatch caused it.
 pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
     let Some((_, why)) = mismatch(error) else { return };

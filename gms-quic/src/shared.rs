@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use gms_core::clock;
 use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
@@ -59,6 +58,8 @@ pub(crate) struct Shared {
     pub(crate) large_datagrams: AtomicUsize,
     /// Notified when the certificates are replaced.
     pub(crate) replaced: Notify,
+    /// Notified when a reload leaves a link with a certificate that this member has replaced.
+    pub(crate) outdated: Notify,
     endpoint: Mutex<Option<Endpoint>>,
     tls: Mutex<Arc<Tls>>,
     peers: Mutex<Peers>,
@@ -100,6 +101,7 @@ impl Shared {
             rations: Arc::clone(&socket.rations),
             large_datagrams: AtomicUsize::new(0),
             replaced: Notify::new(),
+            outdated: Notify::new(),
             endpoint: Mutex::new(Some(endpoint)),
             tls: Mutex::new(Arc::new(tls)),
             peers: Mutex::default(),
@@ -143,7 +145,7 @@ impl Shared {
     }
 
     /// Records the peer certificate of a link that was verified under `before`. Closes the link if
-    /// a reload has since removed the peer's CA or changed our certificate.
+    /// a reload has since removed the peer's CA, and asks for a successor if it has changed our certificate.
     //= docs/protocol.md#wr-6
     pub(crate) fn review(&self, link: &Link, before: &Arc<Tls>) {
         let tls = self.tls();
@@ -154,41 +156,21 @@ impl Shared {
             *lock(&link.certificate) = trust.verified(&link.chain());
             return;
         }
-        let certificate = trust.verify(&link.chain());
-        let stays = match &certificate {
-            // Presenting our new certificate takes a new handshake. But a peer with an expired
-            // certificate would fail that, so keep its link.
-            Some(theirs) => tls.has_same_chain(before) || theirs.expires_at < clock::wall(),
-            None => {
-                tracing::warn!(target: "gms::quic", peer = %link.peer, "closed a connection: its CA is no longer trusted");
-                false
-            }
-        };
+        // Dates end no open connection, so its CA counts for as long as the file lists it. A handshake
+        // that the reload has overtaken has no recorded certificate yet, and needs a valid CA.
+        let listed = tls.listed.as_ref().filter(|_| lock(&link.certificate).is_some());
+        let chain = link.chain();
+        let certificate = trust.verify(&chain).or_else(|| listed?.verify(&chain));
+        let is_trusted = certificate.is_some();
         *lock(&link.certificate) = certificate;
-        if !stays {
+        if !is_trusted {
+            tracing::warn!(target: "gms::quic", peer = %link.peer, "closed a connection: its CA is no longer trusted");
             // Close only QUIC. The peer may also hold an idle TCP connection to detect our crash,
             // and closing that would raise a false alarm.
             link.connection.close(CloseCode::Replaced.code(), b"");
-        }
-    }
-
-    /// Tries a handshake with each peer whose certificate had expired. If it succeeds, closes the
-    /// old link that [`Self::review`] kept.
-    ///
-    /// Otherwise two members that both renew late would never see each other's new certificates.
-    /// Must be called within the runtime.
-    pub(crate) fn retry_expired_peers(&self) {
-        let is_expired =
-            |link: &Link| lock(&link.certificate).as_ref().is_some_and(|it| it.expires_at < clock::wall());
-        let links: Vec<_> = self.peers().links().cloned().collect();
-        for link in links.into_iter().filter(|link| is_expired(link)) {
-            let Ok(handshake) = self.connect(link.peer) else { continue };
-            tokio::spawn(async move {
-                if let Ok(trial) = handshake.await {
-                    trial.close(CloseCode::Replaced.code(), b"");
-                    link.connection.close(CloseCode::Replaced.code(), b"");
-                }
-            });
+        } else if link.is_outdated() || !tls.has_same_chain(before) {
+            link.set_outdated();
+            self.outdated.notify_one();
         }
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct Tls {
     pub(crate) credentials: Option<Credentials>,
     /// Finds the CA that signed a certificate, for status and reloads. `None` if self-signed.
     pub(crate) trust: Option<Trust>,
+    /// The same with the CAs that were left out, if there are any. It judges only open connections.
+    pub(crate) listed: Option<Trust>,
     /// The certificates in use, to warn before they expire.
     pub(crate) in_use: Vec<CertificateInfo>,
     /// The CAs that were outside their validity period, to load them once they are valid.
@@ -97,10 +99,15 @@ impl Keys {
 }
 
 /// Loads and validates `identity`, logs its warnings, and builds the configuration. `idle` is the
-/// idle timeout.
-pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Result<(Tls, Keys), TlsError> {
+/// idle timeout, and `before` is what a reload replaces.
+pub(crate) fn prepare(
+    identity: &Identity,
+    cluster: &str,
+    idle: Duration,
+    before: Option<&Credentials>,
+) -> Result<(Tls, Keys), TlsError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let material = identity.load(cluster, &provider)?;
+    let material = identity.load(cluster, &provider, before)?;
     for note in &material.notes {
         tracing::warn!(target: "gms::quic", "{note}");
     }
@@ -131,6 +138,7 @@ pub(crate) fn prepare(identity: &Identity, cluster: &str, idle: Duration) -> Res
             name,
             credentials: material.credentials,
             trust: material.trust,
+            listed: material.listed,
             in_use: material.in_use,
             left_out: material.left_out,
         },

@@ -130,6 +130,28 @@ pub enum TlsFault {
     /// Any other problem, with the TLS library's message.
     #[error("can't be used ({0}): make it anew, as `gms certs` does")]
     Unusable(String),
+    /// The CA that signed the certificate is in the CA file, but has expired.
+    #[error(
+        "its certificate is signed by the CA {subject:?}, which expired at {at}: make one with a valid CA"
+    )]
+    #[non_exhaustive]
+    AuthorityExpired {
+        /// The CA's subject.
+        subject: String,
+        /// The CA's expiry time, in RFC 3339 format.
+        at: String,
+    },
+    /// The CA that signed the certificate is in the CA file, but is not valid yet.
+    #[error(
+        "its certificate is signed by the CA {subject:?}, which is not valid before {at}: wait, or look at this machine's clock"
+    )]
+    #[non_exhaustive]
+    AuthorityNotYetValid {
+        /// The CA's subject.
+        subject: String,
+        /// The start of the CA's validity period, in RFC 3339 format.
+        at: String,
+    },
 }
 
 impl TlsFault {

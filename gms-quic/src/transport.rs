@@ -198,7 +198,7 @@ impl QuicBuilder {
     pub async fn bind_addr(self, addr: SocketAddr) -> Result<QuicTransport, BindError> {
         let idle = (self.member_timeout.saturating_mul(IDLE_TIMEOUTS)).max(IDLE_MIN);
         let contents = reload::contents(&self.identity);
-        let (tls, keys) = tls::prepare(&self.identity, &self.cluster, idle)?;
+        let (tls, keys) = tls::prepare(&self.identity, &self.cluster, idle, None)?;
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
         let (socket, listener, bound) = match patiently(|| self.bind_both(addr), is_in_use).await {
             Ok((socket, listener, bound)) => (socket, Some(listener), bound),

@@ -41,6 +41,12 @@ impl Credentials {
         self.rejection_by(&self.roots, provider)
     }
 
+    /// Whether handshakes accept the certificates of this CA.
+    pub(crate) fn trusts(&self, ca: &CertificateDer<'_>) -> bool {
+        let mut parsed = RootCertStore::empty();
+        parsed.add(ca.clone()).is_ok() && parsed.roots.iter().all(|it| self.roots.roots.contains(it))
+    }
+
     /// Returns why a peer that trusts `roots` would reject our certificate.
     fn rejection_by(&self, roots: &Arc<RootCertStore>, provider: &Arc<CryptoProvider>) -> Option<Rejection> {
         let as_server = self.as_server(Arc::clone(roots), Arc::clone(provider)).err();

@@ -165,7 +165,7 @@ async fn renewed_files_reach_the_peers_unasked() {
     works_with(&one, &two).await;
     issue("new");
     until_status(&one, |status| status.own.subject == "CN=new" && status.refusal.is_none()).await;
-    until_status(&two, |status| status.peers.is_empty()).await;
+    until_status(&two, |status| status.peers.values().any(|it| it.subject == "CN=new")).await;
     works_with(&one, &two).await;
     assert_eq!(two.certificate_status().unwrap().peers[&addr(&one)], one.certificate_status().unwrap().own);
 }
@@ -182,20 +182,6 @@ async fn a_ca_is_trusted_once_it_is_valid() {
     until_status(&one, |status| status.authorities.len() == 2).await;
     let other_dir = tempfile::tempdir().unwrap();
     works_with(&bind(issue(other_dir.path(), &next)).await.unwrap(), &one).await;
-}
-
-#[gms_lab::test]
-async fn a_renewal_keeps_the_connection_to_an_expired_peer() {
-    let (dir, other_dir, ca) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), authority());
-    let issue = |dir, validity| write(dir, &certs::member(&ca, CLUSTER, "m", validity).unwrap(), &ca);
-    let one = bind(issue(dir.path(), valid())).await.unwrap();
-    let two = bind(issue(other_dir.path(), certs::Validity::for_next(Duration::from_secs(8)))).await.unwrap();
-    works_with(&one, &two).await;
-    until_status(&two, |status| status.own.expires_at.elapsed().is_ok_and(|ago| ago.as_secs() >= 1)).await;
-    issue(dir.path(), valid());
-    one.certificates().reload().unwrap();
-    in_time(one.send_frame(to(&two), "still here".into(), LONG)).await.unwrap();
-    until(&two, |i| bytes(i) == "still here").await;
 }
 
 //= docs/protocol.md#wr-4

@@ -13,6 +13,7 @@ mod paths;
 mod priority;
 #[path = "../../../gms-conformance/tests/support/processes.rs"]
 mod processes;
+mod renewal;
 mod support;
 mod transport;
 #[cfg(all(target_os = "linux", not(gms_portable)))]

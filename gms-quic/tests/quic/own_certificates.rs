@@ -81,8 +81,12 @@ async fn a_ca_counts_in_its_time_only() {
     let several = Pem { cert: format!("{}{}", expired.cert, good.cert), key: String::new() };
     assert!(bind(write(dir.path(), &member(&good, valid()), &several)).await.is_ok());
     let files = write(dir.path(), &member(&expired, valid()), &several);
-    let fault = TlsFault::OtherAuthority { ca: files.ca.clone() };
-    assert_eq!(wrong(&files).await, (TlsPart::Cert, files.cert, fault));
+    let (part, file, fault) = wrong(&files).await;
+    assert_eq!((part, file), (TlsPart::Cert, files.cert));
+    assert!(matches!(&fault, TlsFault::AuthorityExpired { at, .. } if is_on(at, &days)), "{fault}");
+    let several = Pem { cert: format!("{}{}", early.cert, good.cert), key: String::new() };
+    let (_, _, fault) = wrong(&write(dir.path(), &member(&early, valid()), &several)).await;
+    assert!(matches!(fault, TlsFault::AuthorityNotYetValid { .. }), "{fault}");
 }
 
 //= docs/protocol.md#wr-6
