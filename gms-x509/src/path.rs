@@ -11,6 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
@@ -40,6 +41,14 @@ impl Path {
             let top = &path.authority;
             (path.intermediates.len(), top.not_before <= now, top.not_after)
         })
+    }
+
+    /// Like [`Authorities::path`], for a chain and CAs in PEM form.
+    pub fn from_pem(chain: &str, cas: &str, now: u64) -> Option<Self> {
+        let parse = |pem: &str| -> Option<Vec<CertificateDer<'static>>> {
+            CertificateDer::pem_slice_iter(pem.as_bytes()).map(Result::ok).collect()
+        };
+        Authorities::new(&parse(cas)?)?.path(&parse(chain)?, now)
     }
 
     /// Returns the certificate below the CA that expires first. In a tie that is an intermediate, because

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use gms_api::client::Client;
 use gms_quic::certs::{self, CertsError, Pem, Validity};
+use gms_x509::{Stage, dates};
 
 use crate::args::{CertsArgs, CertsCommand};
 use crate::exit::{Code, Failure};
@@ -30,9 +31,13 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
             gms_core::config::Config::new(cluster.clone())
                 .validate()
                 .map_err(|error| Failure::usage(crate::exit::config_sentence(&error)))?;
-            let ca = Pem { cert: read(&ca.join("ca.pem"))?, key: read(&ca.join("ca.key"))? };
+            let ca_file = ca.join("ca.pem");
+            let ca = Pem { cert: read(&ca_file)?, key: read(&ca.join("ca.key"))? };
             let made = certs::member_with_hosts(&ca, cluster, name, hosts, Validity::for_next(*valid_for));
             let made = made.map_err(refused)?;
+            if let Some(warning) = authority_warning(&made, &ca, &ca_file) {
+                output::warn(&warning);
+            }
             write(out, name, &made)?;
         }
         CertsCommand::Status { json, at } => {
@@ -41,6 +46,32 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
         }
     }
     Ok(Code::Success)
+}
+
+/// Returns a warning if the CA does not cover the new certificate's lifetime.
+///
+/// Even an expired CA is no error, because the members may have a renewed one with the same key.
+fn authority_warning(made: &Pem, ca: &Pem, file: &Path) -> Option<String> {
+    let (file, now) = (file.display(), dates::now());
+    // While a CA is being replaced, its file holds two. Only the one that has signed counts.
+    let Some(path) = gms_x509::Path::from_pem(&made.cert, &gms_text::pem(ca.cert.as_bytes()), now) else {
+        return Some(format!(
+            "no CA in {file} verifies the new certificate: check that the first one belongs to ca.key"
+        ));
+    };
+    let signer = &path.authority;
+    let (start, end) = (dates::stamp(signer.not_before), dates::stamp(signer.not_after));
+    let trouble = match signer.stage(now) {
+        Stage::Expired => format!(
+            "expired at {end}, so no member can use the new certificate for QUIC: make a new CA with `gms certs ca`"
+        ),
+        Stage::NotYetValid => format!("is not valid before {start}: install the certificate after that"),
+        _ if signer.not_after < path.leaf.not_after => {
+            format!("expires at {end}, before the new certificate: replace the CA by then")
+        }
+        Stage::Fresh | Stage::Expiring => return None,
+    };
+    Some(format!("the CA {:?} in {file} {trouble}", signer.subject))
 }
 
 fn refused(error: CertsError) -> Failure {
