@@ -3,6 +3,7 @@
 //! It is here because only this crate can write its non-exhaustive types as literals. So the compiler
 //! finds each place that must fill a new field.
 
+mod authorities;
 mod candidates;
 mod certificates;
 mod events;

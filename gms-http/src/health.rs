@@ -48,11 +48,11 @@ impl App {
             view.warnings.get_or_insert_default().extend(remarks.warnings);
             view.notes.extend(remarks.notes);
         }
-        let end = self
-            .control
-            .certificate_status()
-            .and_then(|it| it.own.expires_at.duration_since(UNIX_EPOCH).ok());
-        view.certificate_expires = end.map(|end| end.as_secs());
+        if let Some(seen) = self.control.certificate_status() {
+            view.certificate_expires =
+                seen.own.expires_at.duration_since(UNIX_EPOCH).ok().map(|end| end.as_secs());
+            local.add_authorities(&seen);
+        }
         Ok(local)
     }
 }

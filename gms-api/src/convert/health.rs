@@ -10,7 +10,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use gms_core::event::{self, JoinRefusal, Status};
 use gms_core::internal::{PeerReport, ReplicaReport, UNRESOLVED_ADVICE};
 use gms_core::roles::{Failover, Majority};
+use gms_core::transport::CertificateStatus;
 
+use super::authorities::Authorities;
 use super::jobs::owners_by;
 use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
@@ -63,6 +65,7 @@ pub struct LocalState {
     pub peers: PeerReport,
     /// Empty unless it is a *replica*: a member whose cluster chooses its own voters.
     replica: ReplicaReport,
+    authorities: Option<Authorities>,
     now_ms: u64,
 }
 
@@ -82,6 +85,7 @@ impl LocalState {
             delays: None,
             peers: PeerReport::default(),
             replica: ReplicaReport::default(),
+            authorities: None,
             now_ms,
         }
     }
@@ -123,6 +127,11 @@ impl LocalState {
             view.stale = Some(true);
         }
         self.replica = report;
+    }
+
+    /// Adds which CAs the member trusts, and which have signed its peers' certificates.
+    pub fn add_authorities(&mut self, seen: &CertificateStatus) {
+        self.authorities = Some(Authorities::of(&self.status, seen, self.now_ms));
     }
 
     /// Adds a joiner that has given up, because this member refused it.
@@ -273,6 +282,7 @@ impl LocalState {
             separated: if is_seed { Vec::new() } else { self.silent_non_voters() },
             problems,
             keys: self.keys.clone(),
+            authorities: self.authorities.clone(),
             delays: self.delays,
         }
     }

@@ -21,6 +21,7 @@ use gms_core::member::{Member, MemberId};
 use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
 
+use super::authorities::{self, Authorities};
 use crate::health::cluster::check_ports;
 use crate::values::some;
 use crate::{State, Warning};
@@ -52,13 +53,16 @@ pub(super) struct Report {
     pub(super) last_voters: BTreeMap<String, String>,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub(super) keys: Vec<String>,
+    /// Missing without certificates, and from releases before 0.1.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) authorities: Option<Authorities>,
     pub(super) delays: Option<Delays>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Reply {
-    Report(Report),
+    Report(Box<Report>),
     /// No reply came in time.
     Silent,
     /// The reply was not a readable report.
@@ -120,7 +124,7 @@ impl Survey {
         {
             let (member, name) = (&row.member, &row.member.name);
             if let Some(Reply::Report(report)) = self.reply_of(member) {
-                reports.push((member, report));
+                reports.push((member, report.as_ref()));
             }
             let problem = match self.availability(status, member, need) {
                 Availability::Available => continue,
@@ -163,6 +167,8 @@ impl Survey {
         found.problems =
             keys_differ(&reports).into_iter().chain(remote_problems(self, status, own, others)).collect();
         found.notes = remote_notes(others);
+        let cas = reports.iter().filter_map(|(member, it)| Some((*member, it.authorities.as_ref()?)));
+        found.notes.extend(authorities::notes(cas));
         add_separations(status, &reports, &mut found);
         found.last_voters = others.iter().flat_map(|(_, it)| it.last_voters.clone()).collect();
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();
@@ -442,9 +448,11 @@ fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
         // All members on one side of a cut hold nearly the same ones.
         "member_held" => BTreeSet::new(),
         // These texts contain no measurements, which would differ between members.
-        "certificate_expiring" | "certificate_expired" | "authority_expiring" | "other_seeds" => {
-            BTreeSet::from([problem.what.clone()])
-        }
+        "certificate_expiring"
+        | "certificate_expired"
+        | "authority_expiring"
+        | "renewal_refused"
+        | "other_seeds" => BTreeSet::from([problem.what.clone()]),
         _ => return None,
     };
     Some((problem.kind.clone(), concerns))

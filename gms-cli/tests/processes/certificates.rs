@@ -254,6 +254,72 @@ fn a_member_that_is_left_out_of_a_new_ca_loses_its_rights() {
     members[0].wait_answer("GET /v1/view", |view| view["state"] == "member");
 }
 
+/// Waits until status has exactly these notes on the CAs.
+fn await_ca_notes(member: &Member, kinds: &[&str]) {
+    member.wait_answer("GET /v1/status", |status| {
+        let notes = status["notes"].as_array().into_iter().flatten();
+        notes
+            .filter_map(|it| it["kind"].as_str())
+            .filter(|it| it.ends_with("_differ"))
+            .eq(kinds.iter().copied())
+    });
+}
+
+#[test]
+fn status_names_each_missed_step_of_a_ca_change() {
+    let [old, new] = [(); 2].map(|()| certs::authority("gms CA", day()).unwrap());
+    let (folders, both) = ([(); 2].map(|()| Folder::new()), format!("{}{}", old.cert, new.cert));
+    let cluster = Cluster::with_flags(2, "--member-timeout 1s");
+    let [first, second] = [0, 1].map(|n| {
+        folders[n].trust(&old.cert);
+        folders[n].issue(&old, day());
+        cluster.run(n, &folders[n].flags.join(" "))
+    });
+    first.wait_answer("GET /v1/view", |view| view["state"] == "member");
+    folders[0].trust(&both);
+    folders[0].issue(&new, day());
+    first.signal(Signal::HUP);
+    follow(&first.http, "renewal_refused", "CA file", || {
+        expect(&first.http, "status", 1, "it does not trust the CA");
+        // The first note needs the other member's report, which only the old connection can carry.
+        await_ca_notes(&first, &["authorities_differ", "issuers_differ"]);
+        folders[1].trust(&both);
+        second.signal(Signal::HUP);
+    });
+    await_ca_notes(&first, &["issuers_differ"]);
+    expect(&first.http, "status", 0, "before you remove a CA");
+    folders[1].issue(&new, day());
+    second.signal(Signal::HUP);
+    await_ca_notes(&first, &[]);
+}
+
+#[test]
+fn signing_checks_the_dates_of_the_ca() {
+    let (dir, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3600));
+    let out = dir.path().display().to_string();
+    let sign = |name: &str, listed: &str, ca: &certs::Pem, time: &str| {
+        dir.write("ca.pem", listed);
+        dir.write("ca.key", &ca.key);
+        let ended = run(&["certs", "member", name, "--ca", &out, "--out", &out, "--valid-for", time]);
+        (ended.status.code(), String::from_utf8(ended.stderr).unwrap())
+    };
+    let [expired, early, good] = [Validity::ended(hour, hour), Validity::begins_in(hour, hour), day()]
+        .map(|valid| certs::authority("gms CA", valid).unwrap());
+    let both = format!("{}{}", expired.cert, good.cert);
+    for (name, listed, ca, code, words) in [
+        ("a", &expired.cert, &expired, 2, "expired at"),
+        ("b", &both, &expired, 2, "expired at"),
+        ("c", &early.cert, &early, 0, "is not valid before"),
+        ("d", &good.cert, &good, 0, "before the new certificate"),
+        ("e", &good.cert, &early, 0, "belongs to ca.key"),
+    ] {
+        let (ended, said) = sign(name, listed, ca, "2d");
+        assert!(ended == Some(code) && said.contains(words), "{name}: {ended:?} {said}");
+        assert_eq!(dir.path().join(format!("{name}.key")).exists(), code == 0);
+    }
+    assert_eq!(sign("f", &both, &good, "1h"), (Some(0), String::new()));
+}
+
 #[test]
 fn a_key_that_others_can_read_is_warned_of() {
     let folder = Folder::new();
