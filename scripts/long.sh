@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas outages advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -172,6 +172,14 @@ outages() {
     released 0.1.8 GMS_RELEASED_0_1_8
     python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
     python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
+}
+
+# Renews certificates and replaces the CA under a running job, also with one host that is wrong.
+certificates() {
+    is_root || { not_here "certificates: all" "needs root" && return; }
+    compile
+    released 0.1.8 GMS_RELEASED_0_1_8
+    python_step 15m "certificates: all" deploy/tests/certificates.py "$gms"
 }
 
 # Does what `gms status` advises, after each fault in each mode.
