@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use gms_x509::{Reminder, Stage, Summary};
 use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 
 use crate::dates;
+use crate::files;
 use crate::tls_error::{TlsError, TlsFault, TlsPart};
 
 /// Maximum time between checks, because the machine may be suspended or its clock may be set.
@@ -69,6 +71,25 @@ impl CertificateInfo {
         Some(format!(
             "{whose} {subject:?} in {file} {verb} at {at}; {then}{effect}: replace the files, and the member reads them again"
         ))
+    }
+}
+
+impl TlsError {
+    /// If the date in this error is an intermediate certificate's, returns a remark that names it, to
+    /// append to the message. Reads the certificate file again.
+    pub fn remark(&self) -> Option<String> {
+        // The released variants can't gain a field for the subject.
+        let Self::File { part: TlsPart::Cert, file, fault } = self else { return None };
+        let (pem, now) = (files::read(file).ok()?, dates::now());
+        let chain = CertificateDer::pem_slice_iter(&pem).map_while(Result::ok);
+        let mut issuers = chain.skip(1).filter_map(|it| CertificateInfo::read(TlsPart::Cert, file, &it).ok());
+        let culprit = issuers.find(|it| it.fault(now).as_ref() == Some(fault))?;
+        Some(format!("; that date belongs to the intermediate certificate {:?}", culprit.subject))
+    }
+
+    /// Returns the message with its remark.
+    pub(crate) fn explain(&self) -> String {
+        format!("{self}{}", self.remark().unwrap_or_default())
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Certificates {
     /// newer ones.
     loaded: Arc<Mutex<Contents>>,
     /// Why the last reload failed. It has its own lock, because status must not wait for a disk.
-    refusal: Arc<Mutex<Option<TlsError>>>,
+    refusal: Arc<Mutex<Option<String>>>,
 }
 
 impl Certificates {
@@ -77,7 +77,7 @@ impl Certificates {
         let found = contents(&self.identity);
         let before = self.shared.tls();
         let prepared = tls::prepare(&self.identity, &self.cluster, self.idle, before.credentials.as_ref());
-        *lock(&self.refusal) = prepared.as_ref().err().cloned();
+        *lock(&self.refusal) = prepared.as_ref().err().map(TlsError::explain);
         let (tls, _) = prepared?;
         if let Some(trouble) = before.replaced_by(&tls) {
             tracing::warn!(target: "gms::quic", "{trouble}");
@@ -94,7 +94,7 @@ impl Certificates {
             status.peers.extend(lock(&link.certificate).clone().map(|certificate| (link.peer, certificate)));
             status.refused_trials.extend(lock(&link.refusal).map(|why| (link.peer, why.to_owned())));
         }
-        status.refusal = lock(&self.refusal).as_ref().map(ToString::to_string);
+        status.refusal = lock(&self.refusal).clone();
         Some(status)
     }
 
@@ -142,8 +142,10 @@ impl Certificates {
             Ok(()) => {
                 tracing::info!(target: "gms::quic", "the certificate files have changed, and are in use")
             }
-            Err(error) if refusal.as_ref() == Some(&error) => {}
-            Err(error) => tracing::warn!(target: "gms::quic", "{error}; the certificates in use stay"),
+            Err(error) if refusal == Some(error.explain()) => {}
+            Err(error) => {
+                tracing::warn!(target: "gms::quic", "{}; the certificates in use stay", error.explain())
+            }
         }
     }
 }

@@ -97,7 +97,7 @@ fn an_expiring_intermediate_is_named() {
     let ended = authority("ended", -9..-1, Some(&root));
     issue(dir, "m0", &ended, year(), &ended.cert);
     let line = format!("run --bind 127.0.0.1:0 --http off {}", QUIC.replace("{n}", "0"));
-    complains(&mut dir.command(&line), 2, &["intermediate certificate \"CN=ended\" is valid only from"]);
+    complains(&mut dir.command(&line), 2, &["intermediate certificate \"CN=ended\""]);
 }
 
 #[test]

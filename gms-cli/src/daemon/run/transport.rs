@@ -125,7 +125,7 @@ fn explain_tls_error(error: &TlsError) -> String {
         TlsPart::Key => "--tls-key",
         TlsPart::Ca => "--tls-ca",
     };
-    format!("{flag} {}: {fault}", file.display())
+    format!("{flag} {}: {fault}{}", file.display(), error.remark().unwrap_or_default())
 }
 
 fn identity(args: &RunArgs) -> Identity {
