@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import time
 from collections.abc import Callable
@@ -26,9 +27,7 @@ from replica_lab import SERVICE, Lab, Replica, names, note
 SHORT, LONG = 60, 86_400
 # Longer than it takes to remove a member that has lost its connections.
 LASTING = 9
-SLOW_CLOCK = (
-    "env LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME=-20"
-)
+FAKETIME = "env LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1 FAKETIME_DONT_FAKE_MONOTONIC=1"
 HOSTS = ("h1", "h2", "h3", "h4")
 GOOD, WRONG = ("h1", "h2", "h4"), "h3"
 OPENSSL_SETTINGS = """
@@ -52,6 +51,10 @@ extendedKeyUsage = serverAuth, clientAuth
 """
 
 
+def gms_behind(seconds: int) -> str:
+    return f"{FAKETIME} FAKETIME=-{seconds} gms"
+
+
 class Gms:
     """A CA from `gms certs`, in a folder of its own. It always backdates its certificates."""
 
@@ -60,7 +63,8 @@ class Gms:
         sh(f"gms certs ca --out {folder} --valid-for {lifetime}s")
 
     def issue(self, host: str, lifetime: int, age: int = 0) -> None:
-        sh(f"""cd {self.folder}; gms certs member {host} --cluster shop --valid-for {lifetime}s 2>&1
+        gms = shlex.join(gms_behind(age).split()) if age else "gms"
+        sh(f"""cd {self.folder}; {gms} certs member {host} --cluster shop --valid-for {lifetime + age}s 2>&1
             mv {host}.pem {host}.key ..""")
 
 
@@ -123,7 +127,7 @@ class Cluster:
     def _program(self, host: str) -> str:
         if self.fault == "mixed" and host in ("h2", WRONG):
             return os.environ["GMS_RELEASED_0_1_8"]
-        return f"{SLOW_CLOCK} gms" if (self.fault, host) == ("slow_clock", WRONG) else "gms"
+        return gms_behind(20) if (self.fault, host) == ("slow_clock", WRONG) else "gms"
 
     def trust(self, hosts: tuple[str, ...], *folders: str) -> None:
         note(f"{hosts} trust {folders}")

@@ -33,7 +33,7 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
                 .map_err(|error| Failure::usage(crate::exit::config_sentence(&error)))?;
             let ca_file = ca.join("ca.pem");
             let ca = Pem { cert: read(&ca_file)?, key: read(&ca.join("ca.key"))? };
-            let made = certs::member_with_hosts(&ca, cluster, name, hosts, Validity::for_next(*valid_for));
+            let made = certs::member_with_hosts(&ca, cluster, name, hosts, Validity::around_now(*valid_for));
             let made = made.map_err(refused)?;
             if let Some(warning) = authority_warning(&made, &ca, &ca_file) {
                 output::warn(&warning);
