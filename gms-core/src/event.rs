@@ -21,6 +21,7 @@ use crate::view::{Change, View, ViewId};
 
 mod display;
 mod explain;
+pub(crate) mod hints;
 pub(crate) mod search;
 pub(crate) mod status;
 mod view_change;

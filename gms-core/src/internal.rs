@@ -5,6 +5,9 @@
 
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
+pub use crate::event::hints::{
+    LEAVE_LOOPBACK, misfit, on_loopback, open_port, silence, waiting, wrong_address,
+};
 pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
@@ -21,6 +24,8 @@ pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
 pub use crate::roster::Shown;
+#[cfg(feature = "runtime")]
+pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};

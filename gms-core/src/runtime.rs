@@ -21,6 +21,7 @@ pub mod trace;
 
 mod advertise;
 mod alarm;
+pub(crate) mod blocked_udp;
 mod builder;
 mod client;
 mod delays;

@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::event::{Event as Core, ViewChange};
+use gms_core::internal::BlockedUdp;
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -48,8 +49,7 @@ pub struct Recorder {
     removals: Removals,
     absences: Tracker,
     load: LoadMeter,
-    /// The counts of answers over UDP and over TCP when this member last began to join.
-    answers_before: [u64; 2],
+    blocked_udp: BlockedUdp,
 }
 
 impl Recorder {
@@ -73,7 +73,7 @@ impl Recorder {
             removals: Removals::default(),
             absences: Tracker::default(),
             load: LoadMeter::default(),
-            answers_before: [0; 2],
+            blocked_udp: BlockedUdp::default(),
         }
     }
 
@@ -116,7 +116,7 @@ impl Recorder {
         };
         if matches!(kind, EventKind::Excluded { .. }) {
             // An excluded member joins again, so only later answers count.
-            self.answers_before = answers(&self.gms);
+            self.blocked_udp = BlockedUdp::after(&self.gms.stats());
         }
         match &mut kind {
             // It has missed views, so the next one has none to be compared with.
@@ -129,15 +129,15 @@ impl Recorder {
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
             }
-            EventKind::Waiting { advice, refusal, .. }
-                if self.hears_only_tcp() && !found_nobody(&stamped.event) =>
-            {
+            EventKind::Waiting { advice, refusal, .. } => {
                 let port = self.gms.me().endpoint.addr.port();
-                *advice = format!(
-                    "the hosts in --join answer over TCP, but not over UDP: open port {port} for UDP, both ways"
-                );
-                // The sentence shows a refusal in place of the advice.
-                refusal.iter_mut().for_each(|why| why.push_str(&format!("; {advice}")));
+                if let Core::Waiting { seeds, .. } = &stamped.event
+                    && let Some(blocked) = self.blocked_udp.advice(&self.gms.stats(), seeds, port)
+                {
+                    // The sentence shows a refusal in place of the advice.
+                    refusal.iter_mut().for_each(|why| why.push_str(&format!("; {blocked}")));
+                    *advice = blocked;
+                }
             }
             EventKind::MemberSuspected { note, .. } => note.clone_from(&stamped.note),
             EventKind::Paused { vitals, .. }
@@ -157,14 +157,6 @@ impl Recorder {
         }
         self.removals = Removals::of(change, &self.names);
         kind
-    }
-
-    /// Whether answers to this member's attempts to join come only over TCP. Every request also goes out by
-    /// UDP, so that must be blocked.
-    fn hears_only_tcp(&self) -> bool {
-        let ([datagrams, frames], [datagrams_before, frames_before]) =
-            (answers(&self.gms), self.answers_before);
-        datagrams == datagrams_before && frames > frames_before
     }
 
     /// Keeps the event that was described last, and sends it to the readers. Returns its JSON.
@@ -218,24 +210,6 @@ impl Recorder {
         };
         Ok((stop_on_drop, crate::thread::spawn("gms-recorder", Box::pin(work))?))
     }
-}
-
-/// Whether no other process answers a replica's usual requests. It also asks on streams alone, to get past
-/// a load balancer, and those answers say nothing about UDP.
-fn found_nobody(event: &Core) -> bool {
-    use gms_core::event::SeedAnswer::{NoAnswer, Refused, ThisProcess};
-    let Core::Waiting { seeds, .. } = event else { return false };
-    gms_core::internal::Search::from_seeds(seeds)
-        .is_some_and(|it| matches!(it.gist, NoAnswer | Refused | ThisProcess))
-}
-
-/// How many answers of seeds have come as datagrams, and how many on streams.
-fn answers(gms: &Gms) -> [u64; 2] {
-    let stats = gms.stats();
-    [stats.datagrams_received, stats.frames_received].map(|counts| {
-        // A seed answers a joiner with the message `Coordinator`.
-        counts.iter().filter(|(message, _)| *message == "Coordinator").map(|(_, count)| count).sum()
-    })
 }
 
 /// Measures the load on this process and its machine.

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use gms_core::event::{JoinRefusal, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::internal::{ReplicaReport, silence};
 
 use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::values::some;
@@ -31,13 +31,7 @@ pub(super) fn add(view: &mut View, status: &Status, report: &ReplicaReport) {
     silent.extend(found.retired.iter().filter(|_| !is_problem));
     silent.sort_unstable();
     if let Some((named, port)) = outside(&silent) {
-        let open = cluster::open_port(port);
-        let what = format!("--join leads to {named}, where no replica answers.");
-        let (what, next) = if own.ip().is_loopback() && found.silent.iter().any(|it| !it.ip().is_loopback()) {
-            (format!("{what} {}", cluster::on_loopback(&view.me, own)), cluster::LEAVE_LOOPBACK.into())
-        } else {
-            (what, format!("if replicas run there, {open}; if not, let DNS or --join drop them"))
-        };
+        let (what, next) = silence(&view.me, own, &found.silent, &named, port);
         if is_problem {
             view.warnings.get_or_insert_default().push(Warning::new("seed_missing", what, next));
         } else {

@@ -1,6 +1,6 @@
 //! One sentence for each event.
 
-use gms_core::internal::{Join, parse_join};
+use gms_core::internal;
 use gms_core::roles::label;
 
 use super::kind::EventKind;
@@ -49,7 +49,7 @@ impl EventKind {
             Self::JoinerRefused { member, addr, reason } => format!("refused {member} at {addr}: {reason}"),
             Self::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
             Self::ClockDiffers { seed, by_ms } => clock_differs(seed, *by_ms),
-            Self::SeedMisfit(reply) => misfit(reply),
+            Self::SeedMisfit(reply) => internal::misfit(&reply.seed, &reply.answer),
             Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
@@ -91,13 +91,8 @@ pub fn doubt(cause: &str, reason: &str) -> String {
 }
 
 fn waiting(seeds: &[SeedReply], why: &str) -> String {
-    // A replica's first row stands for its `any:` as a whole.
-    let first = seeds.first().and_then(|it| it.seed.split(',').next());
-    if matches!(parse_join(first.as_slice()), Ok(Join::Any(_))) {
-        return format!("waiting for a cluster: {why}");
-    }
-    let parts: Vec<String> = seeds.iter().map(|it| format!("{} {}", it.seed, it.answer)).collect();
-    format!("waiting for a majority of the seeds: {} ({why})", parts.join("; "))
+    let rows: Vec<_> = seeds.iter().map(|it| (&it.seed, &it.answer)).collect();
+    internal::waiting(&rows, why)
 }
 
 fn summary(view: &ViewSummary) -> String {
@@ -204,12 +199,6 @@ fn lagged(missed: u64, restarted: bool) -> String {
 fn clock_differs(seed: &str, ms: u64) -> String {
     format!(
         "the clock of voter {seed} differs from this one by {ms} ms: synchronise them, or tokens may go back"
-    )
-}
-
-fn misfit(SeedReply { seed, answer }: &SeedReply) -> String {
-    format!(
-        "the process at {seed} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
     )
 }
 

@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_core::event::Misfit;
 use gms_core::internal::PeerReport;
+pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
 use jiff::Timestamp;
 
 use crate::members::WITHHOLDS;
@@ -30,9 +30,6 @@ pub(crate) const JOIN_SILENT: &str = "join_silent";
 pub(crate) const KEPT_OUT: &str = "joiner_kept_out";
 pub(crate) const SAME_KEY: &str =
     "give all hosts the same --key file, and reload it with SIGHUP; gms key status compares the keys";
-/// The step after [`on_loopback`].
-pub(crate) const LEAVE_LOOPBACK: &str =
-    "restart it without that address in --bind or --advertise; if neither has it, bring its network up";
 
 /// Adds any problem with this member's own state. Returns whether it is *stuck*: without a working majority.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
@@ -196,14 +193,6 @@ fn way_out(seeds: &Seeds) -> &'static str {
     } else {
         "give its name or address to another host, and start the member there"
     }
-}
-
-pub(crate) fn on_loopback(me: &str, own: SocketAddr) -> String {
-    format!("{me} uses the address {}, which other hosts can't reach.", own.ip())
-}
-
-pub(crate) fn open_port(port: impl Display) -> String {
-    format!("open port {port} for UDP and TCP")
 }
 
 /// The step for a process that answers a working cluster, but does not join it.

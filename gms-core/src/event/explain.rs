@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::seeds::{SeedList, SeedName, quorum};
 
+use super::hints::open_port;
 use super::search::Search;
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
@@ -69,7 +70,8 @@ fn advice_to_replica(Search { hosts, gist, answers }: &Search) -> String {
 
 fn advice_on_coordinator(at: SocketAddr) -> String {
     format!(
-        "the coordinator at {at} did not let this member in: check that it runs and that the two reach each other"
+        "the coordinator at {at} did not let this member in: check that it runs, and {} on both sides",
+        open_port(at.port())
     )
 }
 
@@ -101,8 +103,14 @@ fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
     let needed = quorum::needed(seeds.len());
     if up < needed {
         let verb = if needed == 1 { "is" } else { "are" };
+        // A host without a member refuses connections. Silence needs another cause.
+        let silent = seeds.iter().find(|(_, response)| *response == SeedAnswer::NoAnswer);
+        let firewall = silent.map_or_else(String::new, |(seed, _)| {
+            let dns = if seed.address().is_none() { " and DNS is right" } else { "" };
+            format!("; if the silent ones run{dns}, {}", open_port(seed.host_and_port().1))
+        });
         return format!(
-            "{up} of {} seeds are up, and {needed} {verb} needed: start more of them, or correct --join",
+            "{up} of {} seeds are up, and {needed} {verb} needed: start more of them, or correct --join{firewall}",
             seeds.len()
         );
     }
@@ -197,6 +205,7 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
         for (answers, advice) in [
             ([TwoProcesses, NotInCluster], "10.0.0.1:7790 leads to this member and to another process"),
             ([ThisProcess, NotInCluster], "check that port 7790 passes UDP and TCP"),
+            ([ThisProcess, NoAnswer], "if the silent ones run, open port 7790"),
             ([NotInCluster, NotInCluster], "this member is not in its own seed list"),
             ([Coordinator(addr(7)), NoAnswer], "the coordinator at 10.0.0.8:7790 did not let this member in"),
             ([NoAnswer, OtherCluster("orders".into())], misfit),

@@ -19,7 +19,7 @@ pub struct Search {
     /// The answer that best explains the wait.
     pub gist: SeedAnswer,
     /// A few addresses, and what each last answered.
-    pub(super) answers: Vec<(SeedName, SeedAnswer)>,
+    pub(crate) answers: Vec<(SeedName, SeedAnswer)>,
 }
 
 impl Search {
@@ -40,6 +40,11 @@ impl Search {
             None => SeedAnswer::NoAnswer,
         };
         Self { hosts: Label::AnyOf(hosts).into_name(), gist, answers }
+    }
+
+    /// Whether it has found a cluster, or a peer with other settings. The replica's report explains any other wait.
+    pub const fn is_news(&self) -> bool {
+        self.gist.is_misfit() || matches!(self.gist, SeedAnswer::Coordinator(_))
     }
 
     /// Returns the `seeds` of an event or a failure.

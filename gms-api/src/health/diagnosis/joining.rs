@@ -6,16 +6,13 @@
 
 use std::net::SocketAddr;
 
-use gms_core::event::{self, JoinRefusal, SeedAnswer, SeedRow};
-use gms_core::internal::Wait;
+use gms_core::event::{self, JoinRefusal, SeedAnswer};
+use gms_core::internal::{self, Wait};
 
 use super::majority::{answer, other_settings};
 use super::{Facts, Grouping, Words, port};
 use crate::health::cluster::{self, open_port};
 use crate::{AnswerKind, State};
-
-/// The default port of the HTTP API, which is easily taken for the members' own.
-const HTTP_PORT: u16 = 7780;
 
 pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let Facts { view, replica, .. } = facts;
@@ -113,46 +110,10 @@ pub(super) fn founded_on_loopback(facts: &Facts<'_>, grouping: &mut Grouping<'_>
 
 /// Finds a member that listens elsewhere than `--join` says. Its own host then seems to lack a member.
 fn wrong_address(facts: &Facts<'_>) -> Option<Words> {
-    let (status, me) = (facts.status?, &facts.view.me);
-    let (own, seeds) = (status.me.endpoint.addr, &status.seeds);
-    let is_found = |it: &SeedRow| {
-        matches!(
-            it.answer,
-            SeedAnswer::ThisProcess
-                | SeedAnswer::NotInCluster
-                | SeedAnswer::Isolated
-                | SeedAnswer::Coordinator(_)
-        )
-    };
-    let has_found_any = seeds.iter().any(is_found);
-    // A member on loopback still gets answers over TCP.
-    let is_away = |it: &SeedRow| match (&it.answer, it.name.address()) {
-        (SeedAnswer::ThisProcess | SeedAnswer::Unresolved, _) => false,
-        (&SeedAnswer::Coordinator(at), _) | (_, Some(at)) => !at.ip().is_loopback(),
-        // A host name may well stand for loopback.
-        (answer, None) => !has_found_any && !it.name.is_loopback() && !answer.is_misfit(),
-    };
-    if own.ip().is_loopback() && seeds.iter().any(is_away) {
-        return Some((cluster::on_loopback(me, own), Vec::new(), cluster::LEAVE_LOOPBACK.into()));
-    }
-    if has_found_any {
-        return None;
-    }
-    let (listed, own) = (seeds.first()?.name.host_and_port().1, own.port());
-    let all_refuse = seeds.iter().all(|it| it.answer == SeedAnswer::Refused && !it.name.is_loopback());
-    let next = match listed {
-        _ if listed == own || seeds.iter().any(|it| it.name.host_and_port().1 != listed) => return None,
-        HTTP_PORT => format!("write port {own} in --join, because {HTTP_PORT} is the port of the HTTP API"),
-        _ if all_refuse => {
-            format!("write port {own} in --join, or start the voters with port {listed} in --bind")
-        }
-        _ => return None,
-    };
-    Some((
-        format!("{me} listens on port {own}, and finds no member on port {listed} of --join."),
-        Vec::new(),
-        next,
-    ))
+    let status = facts.status?;
+    let seeds: Vec<_> = status.seeds.iter().map(|it| (it.name.clone(), it.answer.clone())).collect();
+    let (what, next) = internal::wrong_address(&facts.view.me, status.me.endpoint.addr, &seeds)?;
+    Some((what, Vec::new(), next))
 }
 
 /// Explains why a member stays outside, although enough of the others answer.

@@ -4,7 +4,7 @@
 //! voters when they change. One replacement takes several views, and gets one line at its end.
 
 use gms_api::EventKind;
-use gms_core::event::{self, Event, SeedAnswer};
+use gms_core::event::{self, Event};
 use gms_core::internal::{Mode, Search, electorate, mode};
 
 /// Follows the voters.
@@ -47,10 +47,6 @@ pub(super) fn is_logged_already(event: &Event, kind: &EventKind) -> bool {
     let (Event::Waiting { seeds, refusal: None }, EventKind::Waiting { advice, .. }) = (event, kind) else {
         return false;
     };
-    // Only a replica has a search. Its `gist` is one answer that stands for all addresses.
-    let Some(Search { gist, .. }) = Search::from_seeds(seeds) else { return false };
-    // The event is news if a peer's settings don't fit, a cluster was found, or the advice says more than usual.
-    let has_found_cluster = matches!(gist, SeedAnswer::Coordinator(_));
-    let has_usual_advice = *advice == event::advice(seeds);
-    !gist.is_misfit() && !has_found_cluster && has_usual_advice
+    // Only a replica has a search. The recorder may have added to the usual advice.
+    Search::from_seeds(seeds).is_some_and(|it| !it.is_news()) && *advice == event::advice(seeds)
 }

@@ -223,7 +223,7 @@ impl fmt::Display for Wait {
 }
 
 /// Joins the first few addresses with commas, and counts the others.
-fn named(addresses: &[SocketAddr]) -> String {
+pub(crate) fn named(addresses: &[SocketAddr]) -> String {
     const NAMED_MAX: usize = 8;
     let first: Vec<String> = addresses.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     match addresses.len() - first.len() {

@@ -1,0 +1,110 @@
+//! The words for a failed start that the library's log, `gms run` and `gms status` share.
+//!
+//! A process that stays outside its cluster has only the answers from the addresses in `--join`.
+//! Silence there may mean a stopped host, a closed port or a mistake in this member's own address.
+
+use std::fmt::Display;
+use std::net::SocketAddr;
+
+use crate::seeds::SeedName;
+use crate::seeds::join::{Join, parse_join};
+
+use super::SeedAnswer;
+
+/// The default port of the HTTP API, which is easily taken for the members' own.
+const HTTP_PORT: u16 = 7780;
+/// The lowest port that Linux picks by default for a socket that asks for port 0.
+const FIRST_EPHEMERAL_PORT: u16 = 32768;
+
+/// The step after [`on_loopback`].
+pub const LEAVE_LOOPBACK: &str =
+    "restart it without that address in --bind or --advertise; if neither has it, bring its network up";
+
+/// Says that the member `me` has a loopback address.
+pub fn on_loopback(me: &str, own: SocketAddr) -> String {
+    format!("{me} uses the address {}, which other hosts can't reach.", own.ip())
+}
+
+/// Returns the step against a firewall.
+pub fn open_port(port: impl Display) -> String {
+    format!("open port {port} for UDP and TCP")
+}
+
+/// Says that a member waits to join, what each seed has answered, and `why` that is not enough.
+pub fn waiting(seeds: &[(impl Display, impl Display)], why: &str) -> String {
+    // A replica's first row stands for its `any:` as a whole.
+    let first = seeds.first().map(|(seed, _)| seed.to_string()).unwrap_or_default();
+    if matches!(parse_join(first.split(',').next().as_slice()), Ok(Join::Any(_))) {
+        return format!("waiting for a cluster: {why}");
+    }
+    let parts: Vec<String> = seeds.iter().map(|(seed, answer)| format!("{seed} {answer}")).collect();
+    format!("waiting for a majority of the seeds: {} ({why})", parts.join("; "))
+}
+
+/// Says that a process with other settings answers at a listed address, and what to do.
+pub fn misfit(at: impl Display, answer: impl Display) -> String {
+    format!(
+        "the process at {at} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
+    )
+}
+
+/// Says that the replica `me` gets no answer at the `silent` addresses, and what to do. `named` spells
+/// them out, and `port` is that of the first.
+pub fn silence(me: &str, own: SocketAddr, silent: &[SocketAddr], named: &str, port: u16) -> (String, String) {
+    let what = format!("--join leads to {named}, where no replica answers.");
+    if own.ip().is_loopback() && silent.iter().any(|it| !it.ip().is_loopback()) {
+        (format!("{what} {}", on_loopback(me, own)), LEAVE_LOOPBACK.into())
+    } else {
+        (what, format!("if replicas run there, {}; if not, let DNS or --join drop them", open_port(port)))
+    }
+}
+
+/// Finds a joiner that listens elsewhere than `--join` says. Returns what is wrong, and what to do.
+pub fn wrong_address(
+    me: &str,
+    own: SocketAddr,
+    seeds: &[(SeedName, SeedAnswer)],
+) -> Option<(String, String)> {
+    use SeedAnswer::{Coordinator, Isolated, NotInCluster, Refused, ThisProcess, Unresolved};
+    let has_found_any = seeds
+        .iter()
+        .any(|(_, answer)| matches!(answer, ThisProcess | NotInCluster | Isolated | Coordinator(_)));
+    // A member on loopback still gets answers over TCP.
+    let is_away = |(seed, answer): &(SeedName, SeedAnswer)| match (answer, seed.address()) {
+        (ThisProcess | Unresolved, _) => false,
+        (&Coordinator(at), _) | (_, Some(at)) => !at.ip().is_loopback(),
+        // A host name may well stand for loopback.
+        (answer, None) => !has_found_any && !seed.is_loopback() && !answer.is_misfit(),
+    };
+    if own.ip().is_loopback() && seeds.iter().any(is_away) {
+        return Some((on_loopback(me, own), LEAVE_LOOPBACK.into()));
+    }
+    let (listed, own) = (seeds.first()?.0.host_and_port().1, own.port());
+    // A port that the kernel has picked can't be the one that `--join` should name.
+    let is_picked = own >= FIRST_EPHEMERAL_PORT;
+    if has_found_any || listed == own || seeds.iter().any(|(seed, _)| seed.host_and_port().1 != listed) {
+        return None;
+    }
+    let next = if listed == HTTP_PORT {
+        let right = if is_picked { "the voters' own port".into() } else { format!("port {own}") };
+        format!("write {right} in --join, because {HTTP_PORT} is the port of the HTTP API")
+    } else if !is_picked && seeds.iter().all(|(seed, answer)| *answer == Refused && !seed.is_loopback()) {
+        format!("write port {own} in --join, or start the voters with port {listed} in --bind")
+    } else {
+        return None;
+    };
+    Some((format!("{me} listens on port {own}, and finds no member on port {listed} of --join."), next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_chosen_port_is_advised_for_join() {
+        let seeds = [(SeedName::parse("10.0.0.1").unwrap(), SeedAnswer::Refused)];
+        let hint = |port| wrong_address("m", SocketAddr::from(([10, 0, 0, 2], port)), &seeds);
+        assert!(hint(7791).unwrap().1.starts_with("write port 7791 in --join"));
+        assert_eq!([hint(7790), hint(41_234)], [None, None]);
+    }
+}
