@@ -40,6 +40,7 @@ mod lifetimes;
 mod listing;
 mod lock;
 mod measures;
+mod member_log;
 mod members;
 mod network;
 mod priority;

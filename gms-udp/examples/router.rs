@@ -18,6 +18,8 @@ use tokio::signal::unix::{SignalKind, signal};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [key, bind, join] = args.as_slice() else { return Err("usage: router KEY BIND any:HOST".into()) };
+    // GMS logs why it can't join, or is alone. If stderr can block, use a writer that does not.
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let mut terminate = signal(SignalKind::terminate())?;
     let transport = UdpTransport::builder().keys(KeyRing::read(key)?).bind(bind.as_str()).await?;
     let builder = Gms::builder("shop").join([join.as_str()]).members_only(true).tag("service", "web");

@@ -46,15 +46,15 @@ pub(super) fn start(filter: &Targets, format: LogFormat) -> Result<LineSink, Fai
     let for_scripts = filter_fn(|line| line.fields().field("prose").is_none());
     let wants_routine = filter.would_enable("gms::schedule", &tracing::Level::DEBUG);
     let for_people = filter_fn(move |line| wants_routine || line.fields().field("routine").is_none());
+    // The program prints the events themselves, so the library's lines about them would repeat those.
+    let filter = filter.clone().with_target("gms::event", LevelFilter::OFF);
     let layer = match format {
         LogFormat::Text => layer
             .event_format(text::Format { paint: Paint(output::colour_of_log()), is_verbose })
             .with_writer(writer)
-            .with_filter(filter.clone().and(for_people))
+            .with_filter(filter.and(for_people))
             .boxed(),
-        LogFormat::Json => {
-            layer.json().with_writer(writer).with_filter(filter.clone().and(for_scripts)).boxed()
-        }
+        LogFormat::Json => layer.json().with_writer(writer).with_filter(filter.and(for_scripts)).boxed(),
     };
     // Fails only where a subscriber is set already, as in tests that run commands in one process.
     drop(tracing_subscriber::registry().with(layer).try_init());

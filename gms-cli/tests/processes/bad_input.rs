@@ -107,6 +107,16 @@ fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
 }
 
 #[test]
+fn the_program_prints_a_failed_join_once() {
+    let line = format!(
+        "run --http off --bind 127.0.0.1:0 --join {} --join-timeout 1s --member-timeout 1s",
+        free_addr()
+    );
+    let said = says(&mut gms(&words(&line)), 3, "could not join");
+    assert_eq!(["could not join", "stopped: "].map(|it| said.matches(it).count()), [1, 1], "{said}");
+}
+
+#[test]
 fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_listed() {
     let [own, dead] = [(); 2].map(|()| free_addr());
     let seeds = format!("{own},{dead},no-such-host.invalid:7790");

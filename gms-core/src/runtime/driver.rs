@@ -15,6 +15,7 @@
 //! datagrams, *frames* (stream messages) and auxiliary *notes*.
 
 mod addresses;
+mod ending;
 mod family;
 mod loop_timer;
 mod replica;
@@ -26,9 +27,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
 
-use crate::clients::{ClaimError, ClaimId, SessionId};
+use crate::clients::{ClaimId, SessionId};
 use crate::clock;
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
 use crate::event::{Event, State, StopReason};
@@ -44,6 +44,7 @@ use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::member_log::MemberLog;
 use crate::runtime::members::MemberList;
 use crate::runtime::network::Network;
 use crate::runtime::priority::SeedPriority;
@@ -102,6 +103,7 @@ pub(super) struct Driver {
     requests_open: bool,
     watchdogs: Watchdogs,
     warnings: Warnings,
+    log: MemberLog,
     questions: Questions,
     pub(super) priority: SeedPriority,
     /// Whether the address was found from the routes, and changes with them.
@@ -191,6 +193,7 @@ impl Driver {
             requests_open: true,
             watchdogs: Watchdogs::default(),
             warnings: Warnings::default(),
+            log: MemberLog::default(),
             questions: Questions::default(),
             priority: SeedPriority::default(),
             follows_routes: false,
@@ -675,6 +678,7 @@ impl Driver {
             }
             _ => {}
         }
+        self.log.handle_event(&event, &self.me, &self.shared);
         self.events.publish(event);
     }
 
@@ -711,46 +715,6 @@ impl Driver {
         self.awaiting.clear();
         self.publish_out(self.engine.state(), None);
     }
-
-    /// Sends the last frames, closes the transport, and notifies the handles that the member has
-    /// stopped.
-    async fn finish(&mut self, reason: StopReason) {
-        self.publish_out(final_state(&reason), None);
-        if !matches!(reason, StopReason::Aborted | StopReason::TransportFailed(_)) {
-            // Frames that miss this deadline are lost, which the protocol tolerates.
-            let _ = timeout(LAST_FRAMES, self.effects.finish_frames()).await;
-        }
-        self.effects.reset();
-        if timeout(CLOSE_TIMEOUT, Arc::clone(&self.transport).close()).await.is_err() {
-            tracing::warn!(target: "gms::transport_not_closed", transport = self.transport.name());
-        }
-        if !matches!(reason, StopReason::Aborted) {
-            self.flush_state().await;
-        }
-        self.stop(reason);
-    }
-
-    /// Waits for pending disk writes. The process may exit next, and its last snapshot may hold the
-    /// only copy of a job's result.
-    //= docs/protocol.md#sc-17
-    async fn flush_state(&mut self) {
-        let Some(writer) = self.state_writer.take() else { return };
-        let (done, flushed) = tokio::sync::oneshot::channel();
-        drop(writer.send(Write::Flush(done)));
-        if timeout(LAST_WRITES, flushed).await.is_err() {
-            tracing::warn!(target: "gms::stored_seeds", "the state directory hangs: a run that has just ended may be repeated");
-        }
-    }
-
-    fn stop(&mut self, reason: StopReason) {
-        self.finished = true;
-        self.publish_out(final_state(&reason), None);
-        self.announce(self.last_now, Event::Stopped { reason: reason.clone() });
-        self.publish_out(final_state(&reason), Some(reason));
-        std::mem::take(&mut self.listeners)
-            .into_values()
-            .for_each(|listener| listener.end(ClaimError::Stopped));
-    }
 }
 
 /// Sends a turn to the application. If the receiver is gone, the turn is dropped, which releases
@@ -766,36 +730,11 @@ pub(super) fn random<const N: usize>() -> std::io::Result<[u8; N]> {
     Ok(bytes)
 }
 
-/// How long a stopping member waits for its last frames to be handed over.
-const LAST_FRAMES: Duration = Duration::from_secs(1);
-/// How long it waits for its disk.
-const LAST_WRITES: Duration = Duration::from_secs(5);
-/// How long it waits for its transport to close.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Wakes all waiting handles if the loop panics.
-impl Drop for Driver {
-    fn drop(&mut self) {
-        if !self.finished {
-            // The trace sink may be what panicked.
-            self.trace = Tracer::default();
-            self.stop(StopReason::Aborted);
-        }
-    }
-}
-
 impl std::fmt::Debug for Driver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Driver")
             .field("me", &self.me.name)
             .field("effects", &self.effects)
             .finish_non_exhaustive()
-    }
-}
-
-const fn final_state(reason: &StopReason) -> State {
-    match reason {
-        StopReason::Excluded | StopReason::LetGo => State::Excluded,
-        _ => State::Leaving,
     }
 }

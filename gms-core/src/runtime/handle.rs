@@ -39,7 +39,8 @@ use crate::wire::{Feature, WireVersion, WireVersions};
 /// for the member list.
 ///
 /// Clones are cheap and refer to the same member. Dropping the last one makes it leave in the
-/// background. Call [`leave`](Self::leave) to wait for that.
+/// background. Call [`leave`](Self::leave) to wait for that. Streams and roles don't keep the
+/// member alive, so it logs a warning if you still follow its members or ask for a role.
 #[derive(Clone, Debug)]
 #[doc(alias("GMSMembership", "GMSHealthMonitor"))]
 pub struct Gms {
@@ -55,7 +56,7 @@ struct HandleState {
 
 impl Drop for HandleState {
     fn drop(&mut self) {
-        self.requests.send(Request::Leave);
+        self.requests.send(Request::Dropped);
     }
 }
 
@@ -232,7 +233,7 @@ impl Gms {
     }
 
     /// Returns the problems that need an operator, as far as this member can see: at most 16 of
-    /// each kind.
+    /// each kind. Why it has not joined yet is in its log, and in [`Event::Waiting`](crate::Event::Waiting).
     ///
     /// # Errors
     ///
@@ -443,7 +444,7 @@ impl Gms {
 
     /// Returns a snapshot of the member's counters.
     pub fn stats(&self) -> Stats {
-        self.inner.shared.counters.snapshot(self.inner.shared.transport.stats())
+        self.inner.shared.stats()
     }
 
     /// Returns the worst delays of the last day, or `None` until the member has had a lease.

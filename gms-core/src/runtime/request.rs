@@ -123,6 +123,8 @@ pub(super) enum Request {
     AddWatchdog(Arc<WatchdogState>),
     Wake,
     Leave,
+    /// Leaves, because the application has dropped its last handle.
+    Dropped,
     Abort,
     /// Blocks the driver until the sender is dropped, and then handles the request.
     #[cfg(test)]

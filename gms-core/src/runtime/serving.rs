@@ -5,7 +5,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl ServingList {
 /// Follows the members that should get requests, from [`Gms::watch_serving`].
 ///
 /// Call [`next`](Self::next), or use it as a [`Stream`]. Or share it in an [`Arc`], and call
-/// [`current`](Self::current) for each request.
+/// [`current`](Self::current) for each request. Keep a [`Gms`] beside it, or the member leaves.
 pub struct ServingStream {
     pool: Mutex<Pool>,
     /// The last list that the stream gave, or the one from before the first view.
@@ -103,8 +103,15 @@ impl ServingStream {
     }
 
     /// Returns the list without waiting. It is empty until this member has first joined.
+    ///
+    /// Once the member has stopped, you get its last list, with a warning that says so.
     pub fn current(&self) -> ServingList {
-        self.look().0
+        let pool = self.refreshed();
+        let mut list = pool.list.clone();
+        if pool.lists.has_changed().is_err() {
+            list.warning = Some("this member has stopped, so its list no longer changes".into());
+        }
+        list
     }
 
     /// Returns the list once this member has joined, and then after each change. Returns `None` once
@@ -117,9 +124,14 @@ impl ServingStream {
 
     /// Returns the list, and whether the pool is awaited.
     fn look(&self) -> (ServingList, bool) {
+        let pool = self.refreshed();
+        (pool.list.clone(), pool.is_awaited)
+    }
+
+    fn refreshed(&self) -> MutexGuard<'_, Pool> {
         let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
         pool.refresh();
-        (pool.list.clone(), pool.is_awaited)
+        pool
     }
 }
 

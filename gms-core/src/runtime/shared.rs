@@ -28,7 +28,7 @@ use crate::runtime::events::Subscriptions;
 use crate::runtime::followers::Followers;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::members::MemberList;
-use crate::runtime::stats::Counters;
+use crate::runtime::stats::{Counters, Stats};
 use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
 use crate::view::View;
@@ -161,6 +161,10 @@ impl Shared {
     /// Returns the latest snapshot.
     pub(super) fn published(&self) -> arc_swap::Guard<Arc<Published>> {
         self.published.load()
+    }
+
+    pub(super) fn stats(&self) -> Stats {
+        self.counters.snapshot(self.transport.stats())
     }
 
     /// Locks the names. Hold the guard only briefly, because the driver needs it too.

@@ -11,6 +11,7 @@ mod guides;
 mod hostile;
 mod keys;
 mod lifecycle;
+mod members;
 mod probes;
 #[cfg(unix)]
 #[path = "../../../gms-conformance/tests/support/processes.rs"]

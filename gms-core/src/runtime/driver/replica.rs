@@ -163,6 +163,9 @@ impl Driver {
         if report != replica.report {
             self.shared.replica_report.store(Some(Arc::new(report.clone())));
             log_reunion(&replica.report, &report, self.shared.members_only);
+            if let Some(view) = self.engine.node().view() {
+                self.log.handle_report(&report, view.len(), &self.me, &self.shared);
+            }
             replica.follow(self.last_now, report);
         }
         if !self.engine.is_leaving() {

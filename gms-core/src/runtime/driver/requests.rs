@@ -105,6 +105,7 @@ impl Driver {
             // Waking is enough: every iteration checks the watchdogs.
             Request::Wake => {}
             Request::Leave => self.handle_input(now, Input::Command(Command::Leave)),
+            Request::Dropped => self.handle_drop(now),
             Request::Abort => self.ended = Some(StopReason::Aborted),
             #[cfg(test)]
             Request::Stall(held, request) => {

@@ -1,0 +1,154 @@
+//! Logs why a member is outside its cluster, or alone in it, and why it has stopped.
+//!
+//! Many programs never read their events, and would wait in silence. So the few events about the
+//! member's own standing also go to the target `gms::event`. A program that prints events itself turns
+//! that target off, as `gms run` does. What no event says goes to other targets.
+//!
+//! The hard case is a *replica*, a member whose cluster chooses its own voters. Behind a closed port, it
+//! may start a cluster of one, which works. A deploy looks the same for a while. So silent addresses are
+//! first only a note, and become a warning when `gms status` takes them for a problem.
+
+use gms_text::escape;
+
+use crate::event::search::Search;
+use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, advice, hints};
+use crate::member::Member;
+use crate::membership::replicas::report::{ReplicaReport, named};
+use crate::runtime::blocked_udp::BlockedUdp;
+use crate::runtime::shared::Shared;
+use crate::seeds::SeedName;
+
+/// What the log has said, so that a lasting fault gets one line.
+#[derive(Debug, Default)]
+pub(super) struct MemberLog {
+    blocked_udp: BlockedUdp,
+    wrong_address: Option<(String, String)>,
+    findings: Vec<Finding>,
+    /// Whether the member leaves only because the program has dropped its last handle.
+    pub(super) is_dropped: bool,
+}
+
+/// A sign that a replica's working cluster lacks others. It has no addresses, which DNS may keep changing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Finding {
+    Silence,
+    LastingSilence,
+    OtherSettings,
+    LoopbackName,
+}
+
+impl MemberLog {
+    /// Logs an event, if it is about this member's place in the cluster.
+    pub(super) fn handle_event(&mut self, event: &Event, me: &Member, shared: &Shared) {
+        let member = me.name.as_str();
+        match event {
+            // The subscriber may be what panicked.
+            _ if std::thread::panicking() => {}
+            Event::Waiting { seeds, refusal } => self.log_wait(seeds, refusal.as_ref(), me, shared),
+            Event::Joined { .. }
+            | Event::Rejoined { .. }
+            | Event::Connected(_)
+            | Event::Stopped { reason: StopReason::Left } => {
+                self.wrong_address = None;
+                tracing::info!(target: "gms::event", member, "{event}");
+            }
+            Event::Excluded { .. } => {
+                self.blocked_udp = BlockedUdp::after(&shared.stats());
+                tracing::warn!(target: "gms::event", member, "{event}");
+            }
+            Event::Isolated(_)
+            | Event::SeedMisfit { .. }
+            | Event::JoinerRefused { .. }
+            | Event::ClockDiffers { .. }
+            | Event::AddressChanged { .. }
+            | Event::Stopped { .. } => tracing::warn!(target: "gms::event", member, "{event}"),
+            _ => {}
+        }
+    }
+
+    fn log_wait(
+        &mut self,
+        seeds: &[(SeedName, SeedAnswer)],
+        refusal: Option<&JoinRefusal>,
+        me: &Member,
+        shared: &Shared,
+    ) {
+        let (search, own) = (Search::from_seeds(seeds), me.endpoint.addr);
+        let why = match (refusal, self.blocked_udp.advice(&shared.stats(), seeds, own.port())) {
+            (Some(refusal), Some(blocked)) => Some(format!("{refusal}; {blocked}")),
+            (Some(refusal), None) => Some(refusal.to_string()),
+            (None, Some(blocked)) => Some(blocked),
+            (None, None) => search.as_ref().is_none_or(Search::is_news).then(|| advice(seeds)),
+        };
+        if let Some(why) = why {
+            let line = hints::waiting(seeds, &why);
+            tracing::warn!(target: "gms::event", member = me.name.as_str(), "{}", escape(&line));
+        }
+        let answers = search.as_ref().map_or(seeds, |it| it.answers.as_slice());
+        let mistake = hints::wrong_address(&me.name, own, answers);
+        if mistake != self.wrong_address
+            && let Some((what, next)) = &mistake
+        {
+            tracing::warn!(target: "gms::address", "{what} Next: {next}");
+            self.wrong_address = mistake;
+        }
+    }
+
+    /// Logs the new signs that a replica's working cluster of `size` members lacks others.
+    pub(super) fn handle_report(
+        &mut self,
+        report: &ReplicaReport,
+        size: usize,
+        me: &Member,
+        shared: &Shared,
+    ) {
+        if report.waits_for.is_some() {
+            return;
+        }
+        let known = std::mem::take(&mut self.findings);
+        let mut is_new = |finding| {
+            self.findings.push(finding);
+            !known.contains(&finding)
+        };
+        let silent = &report.outsiders.silent;
+        if let Some(first) = silent.first() {
+            let (what, next) =
+                hints::silence(&me.name, me.endpoint.addr, silent, &named(silent), first.port());
+            let alone = if size == 1 { "This replica is alone in its cluster. " } else { "" };
+            if shared.members_only && report.outsiders.is_overdue {
+                if is_new(Finding::LastingSilence) {
+                    tracing::warn!(target: "gms::replica", "{alone}{what} Next: {next}");
+                }
+            } else if size == 1 && is_new(Finding::Silence) {
+                tracing::info!(target: "gms::replica", "{alone}{what} Next: {next}");
+            }
+        }
+        // With jobs, a replica has logged these while it waited for its cluster.
+        if size > 1 || !shared.members_only {
+            return;
+        }
+        if let Some((at, answer)) = report.misfits.first()
+            && is_new(Finding::OtherSettings)
+        {
+            let line = hints::misfit(at, answer);
+            tracing::warn!(target: "gms::replica", "{}", escape(&line));
+        }
+        if let Some(name) = &report.loopback
+            && is_new(Finding::LoopbackName)
+        {
+            tracing::info!(target: "gms::replica", "{name}: {}", name.advice());
+        }
+    }
+
+    /// Explains a leave that the program may not have meant. Call it when the member stops: by then, a
+    /// program that drops everything has also dropped its readers.
+    pub(super) fn explain_drop(&self, me: &Member, has_readers: bool) {
+        const WHY: &str = "this member leaves, because the program has dropped its last `Gms`";
+        let member = me.name.as_str();
+        if self.is_dropped && has_readers {
+            tracing::warn!(target: "gms::warning", member, "{WHY}: keep one for as long as you use its streams or roles, which get no more news");
+        } else if self.is_dropped {
+            tracing::info!(target: "gms::event", member, "{WHY}");
+        }
+    }
+}
