@@ -105,12 +105,17 @@ compile() {
     cp "$log.errors" "$tally/programs"
 }
 
+# test_program TEST: prints the path of a compiled test program.
+test_program() {
+    realpath -e "$(sed -n "s|.*Executable .*(\(.*/$1-[0-9a-f]*\))\$|\1|p" "$tally/programs")"
+}
+
 # test_step LIMIT NAME CRATE/TEST [VARIABLE=VALUE…] -- [ARGUMENT…]: a step that runs one compiled test program.
 # Cargo would wait for its lock, which a lint may hold for minutes.
 test_step() {
     local limit=$1 name=$2 crate=${3%/*} program variables=()
     wanted "$name" || return 0
-    program=$(realpath -e "$(sed -n "s|.*Executable .*(\(.*/${3##*/}-[0-9a-f]*\))\$|\1|p" "$tally/programs")")
+    program=$(test_program "${3##*/}")
     shift 3
     while [ "$1" != -- ]; do variables+=("$1") && shift; done
     step "$limit" "$name" env -C "$crate" "${variables[@]}" "$program" "${@:2}"

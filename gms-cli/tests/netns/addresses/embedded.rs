@@ -40,3 +40,28 @@ async fn program() {
     };
     gms.role("job").unwrap().run(Duration::from_secs(1), work).await.unwrap();
 }
+
+/// Stands in for `gms run` in `deploy/tests/embedded.py`. It reads no events, so only the library logs.
+#[tokio::test]
+#[ignore = "other tests run it as a process"]
+async fn program_that_only_logs() {
+    let Ok(line) = std::env::var("GMS_FLAGS") else { return };
+    let flag = |name: &str| line.split(' ').skip_while(|word| *word != name).nth(1);
+    tracing_subscriber::fmt().with_ansi(false).init();
+    let bind = format!("{}:7790", flag("--bind").unwrap_or("0.0.0.0"));
+    let keys = KeyRing::read(flag("--key").unwrap()).unwrap();
+    let transport = UdpTransport::builder().keys(keys).bind(bind.as_str()).await.unwrap();
+    let builder = Gms::builder(flag("--cluster").unwrap())
+        .name(flag("--name").unwrap())
+        .join(flag("--join").unwrap().split(','))
+        .members_only(line.contains("--members-only"))
+        .member_timeout(humantime::parse_duration(flag("--member-timeout").unwrap()).unwrap());
+    let (gms, _) = builder.start(transport).await.unwrap();
+    if line.contains("--bootstrap") {
+        // It refuses until the others answer.
+        while gms.bootstrap_without(&[]).await.is_err() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    gms.stopped().await;
+}
