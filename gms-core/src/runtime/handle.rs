@@ -290,7 +290,10 @@ impl Gms {
         self.command(member, Command::Remove { member, reason: reason.into() }).await
     }
 
-    /// Replaces all tags of this member. They appear in a later view.
+    /// Replaces the tags of this member. They appear in a later view.
+    ///
+    /// Its [health](Self::set_health) stays as it is, unless `tags` has `gms.health`. Until it passes, its
+    /// health counts towards the limit of tags.
     ///
     /// A member that is joining or cut off publishes them as soon as it can.
     ///
@@ -298,12 +301,7 @@ impl Gms {
     ///
     /// Fails if the tags are invalid, or if this member is leaving or has stopped.
     pub async fn set_tags(&self, tags: Vec<(String, String)>) -> Result<(), CommandError> {
-        let me = self.me();
-        let record = Member { tags: tags.clone(), ..Member::clone(&me) };
-        if let Some(fault) = record.fault() {
-            return Err(CommandError::Record(fault));
-        }
-        self.command(me.id, Command::SetTags(tags)).await
+        self.inner.requests.request(|reply| Request::ReplaceTags(tags, reply)).await?.map(drop)
     }
 
     /// Adds or replaces one tag of this member, and keeps the others. It appears in a later view.

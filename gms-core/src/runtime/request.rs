@@ -58,6 +58,7 @@ pub(super) enum Request {
         member: MemberId,
         reply: Reply<Result<Verdict, CommandError>>,
     },
+    ReplaceTags(Tags, Reply<Result<Tags, CommandError>>),
     ChangeTags {
         set: Tags,
         remove: Vec<String>,

@@ -5,6 +5,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -196,12 +197,13 @@ impl Gms {
     /// roles, but does not [serve](Self::watch_serving).
     ///
     /// Use [`Builder::reports_health`](crate::Builder::reports_health) to get no requests before the
-    /// first call. The result is the tag `gms.health`, so [`set_tags`](Self::set_tags) replaces it.
+    /// first call. The result is the tag `gms.health`, which [`set_tags`](Self::set_tags) keeps.
     ///
     /// # Errors
     ///
     /// Fails like [`Gms::set_tags`].
     pub async fn set_health(&self, passes: bool) -> Result<(), CommandError> {
+        self.parts().0.sets_health.store(true, SeqCst);
         let verdict = (HEALTH_TAG.into(), if passes { "passing" } else { "failing" }.into());
         self.change_tags(vec![verdict], vec![UNCHECKED_TAG.into()]).await.map(drop)
     }

@@ -8,6 +8,7 @@
 //! owner at a time. *Shards* are a group of numbered roles.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -96,6 +97,8 @@ pub(super) struct Shared {
     /// Renewed with each request for the status.
     pub(super) peer_report: ArcSwap<PeerReport>,
     pub(super) members_only: bool,
+    /// Whether the application has called `set_health`.
+    pub(super) sets_health: AtomicBool,
     /// The view with which the member last left the state `Member`.
     pub(super) last_current: ArcSwapOption<View>,
     names: Mutex<Names>,
@@ -133,6 +136,7 @@ impl Shared {
             replica_report: ArcSwapOption::empty(),
             peer_report: ArcSwap::default(),
             members_only,
+            sets_health: AtomicBool::new(false),
             last_current: ArcSwapOption::empty(),
             names: Mutex::default(),
             counters: Counters::default(),

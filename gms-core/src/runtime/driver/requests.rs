@@ -7,6 +7,7 @@
 //! A *role* is a job or lock with one owner at a time. A client renews many claims at once in a *session*.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::mpsc;
 
@@ -20,6 +21,7 @@ use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;
 use crate::seeds::{BootstrapError, SeedChangeRefusal};
+use crate::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -71,6 +73,7 @@ impl Driver {
                 self.awaiting.insert(token, reply);
                 self.handle_input(now, Input::Command(Command::Check { token, member }));
             }
+            Request::ReplaceTags(tags, reply) => reply.send(self.replace_tags(now, tags)),
             Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
             Request::ChangeSeeds { change, confirmed, reply } => {
                 reply.send(self.engine.change_seeds(now, change, confirmed));
@@ -126,6 +129,24 @@ impl Driver {
                 None => return Err(CommandError::Record(RecordFault::Tags)),
             }
         }
+        self.set_tags(now, tags)
+    }
+
+    fn replace_tags(&mut self, now: Timestamp, mut tags: Tags) -> Result<Tags, CommandError> {
+        let has = |tags: &Tags, wanted: &str| tags.iter().any(|(key, _)| key == wanted);
+        let old = &self.engine.setup().tags;
+        // A program that writes the health tag like any other also expects to clear it that way.
+        let reports_health = self.shared.sets_health.load(SeqCst) || has(old, UNCHECKED_TAG);
+        // A member without that tag serves too, so a pass can make room.
+        let makes_room =
+            tags.len() == TAGS_MAX && old.iter().any(|(key, value)| key == HEALTH_TAG && value == "passing");
+        if reports_health && !makes_room && !has(&tags, HEALTH_TAG) {
+            tags.extend(old.iter().filter(|(key, _)| key == HEALTH_TAG || key == UNCHECKED_TAG).cloned());
+        }
+        self.set_tags(now, tags)
+    }
+
+    fn set_tags(&mut self, now: Timestamp, tags: Tags) -> Result<Tags, CommandError> {
         let record = Member { tags, ..Member::clone(&self.me) };
         if let Some(fault) = record.fault() {
             return Err(CommandError::Record(fault));

@@ -15,6 +15,7 @@ use crate::member::RecordFault;
 use crate::runtime::events::EventSink;
 use crate::runtime::members::MemberList;
 use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
+use crate::serving::{HEALTH_TAG, Service};
 use crate::transport::Transport;
 
 impl MemberList {
@@ -204,6 +205,26 @@ async fn changes_of_tags_build_on_each_other() {
     let change = m1.until_view(|change| !change.view.contains(&before)).await;
     assert_eq!(gms.me().tags, expected);
     assert!(change.departed().any(|it| it.id == before));
+}
+
+#[gms_lab::test]
+async fn new_tags_keep_the_reported_health() {
+    async fn replace(gms: &Gms, key: &str, value: &str) -> Service {
+        gms.set_tags(vec![(key.into(), value.into())]).await.unwrap();
+        until(gms, |view| view.coordinator().tag(key) == Some(value)).await;
+        Service::of_check(&gms.me())
+    }
+    let networks = [MemoryNetwork::new(), MemoryNetwork::new()];
+    let checked = start(&networks[0], 0, builder(0).reports_health()).await.gms;
+    assert_eq!(replace(&checked, "a", "1").await, Service::Unchecked);
+    checked.set_health(false).await.unwrap();
+    assert_eq!(replace(&checked, "b", "2").await, Service::Failing);
+    assert_eq!(checked.me().tag("a"), None);
+    assert_eq!(replace(&checked, HEALTH_TAG, "passing").await, Service::Serving);
+    checked.set_tags((0..16).map(|n| (n.to_string(), String::new())).collect()).await.unwrap();
+
+    let manual = start(&networks[1], 0, builder(0).tag(HEALTH_TAG, "failing")).await.gms;
+    assert_eq!(replace(&manual, "a", "1").await, Service::Serving);
 }
 
 #[gms_lab::test]
