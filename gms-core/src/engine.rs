@@ -104,8 +104,8 @@ pub struct Setup {
     pub replica: Option<ReplicaSetup>,
     /// Whether a member with fixed seeds refuses every seat.
     pub(crate) never_votes: bool,
-    /// Whether the member has announced its shutdown.
-    retires: bool,
+    /// How many callers have announced a shutdown, and have not cancelled it.
+    shutdowns: u32,
     pub(crate) access: Option<crate::member::Access>,
     /// The key for the secrets with which clients release roles through any member. The runtime
     /// picks it at random, and simulated members share the default.
@@ -148,7 +148,7 @@ impl Setup {
             is_multiplexed: false,
             replica: None,
             never_votes: false,
-            retires: false,
+            shutdowns: 0,
             access: None,
             turn_key: TurnKey([0; 32]),
         }
@@ -422,7 +422,9 @@ impl Engine {
             }
             Command::Drain(drains) => {
                 self.setup.drains = *drains;
-                self.setup.retires &= *drains;
+                if !drains {
+                    self.setup.shutdowns = 0;
+                }
             }
             Command::LimitWire(limit) => self.setup.wire_limit = *limit,
             Command::Check { token, .. } if !self.is_running() => {

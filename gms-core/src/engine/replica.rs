@@ -36,7 +36,7 @@ impl Setup {
         Some(ReplicaField {
             voters: replica.voters,
             trusts_dns: replica.trust_dns.is_some(),
-            leaves: self.retires,
+            leaves: self.shutdowns > 0,
             has_broken_disk: false,
             stored: Token::NONE,
         })
@@ -117,7 +117,13 @@ impl Engine {
     /// Announces a shutdown, so that a replica's seat passes on while its jobs still stop.
     /// `Command::Drain(false)` takes that back.
     pub const fn retire(&mut self) {
-        self.setup.retires = true;
+        self.setup.shutdowns = self.setup.shutdowns.saturating_add(1);
+    }
+
+    /// Takes back one call of [`Engine::retire`]. The member stays drained.
+    #[cfg(feature = "runtime")]
+    pub(crate) const fn cancel_shutdown(&mut self) {
+        self.setup.shutdowns = self.setup.shutdowns.saturating_sub(1);
     }
 
     /// Returns what the operator should know of a replica, or `None` for any other member.

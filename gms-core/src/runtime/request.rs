@@ -81,6 +81,8 @@ pub(super) enum Request {
     Bootstrap(OrderRequest, Reply<Result<BootstrapProgress, BootstrapError>>),
     /// Announces a shutdown, so that a replica hands over its vote.
     Retire,
+    /// Takes back one `Retire`.
+    CancelShutdown,
     /// Advances a shutdown, and hands it back unless the member may leave.
     StepShutdown(Shutdown, Reply<Option<Shutdown>>),
     MoveRole {

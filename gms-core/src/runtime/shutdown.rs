@@ -27,16 +27,20 @@ impl Gms {
     ///
     /// # Cancel safety
     ///
-    /// If you drop the future before the member leaves, it stays [drained](Self::drain).
+    /// If you drop the future while it waits for jobs, the member stays, [drained](Self::drain). The
+    /// leave itself can't be cancelled. Without jobs it starts at once, although a replica may then need
+    /// seconds to hand over its vote. To keep the choice, call [`drain`](Self::drain) first.
     #[doc(alias = "shutdown")]
     pub async fn shut_down(&self, grace: Duration) -> StopReason {
         let lease = Lease::current(self.parts().0);
+        let cancel = CancelOnDrop(self);
         tokio::select! {
             () = self.drain_and_wait() => {}
             // All turns end with the lease, and no view may ever show that.
             () = lease.ended() => {}
             () = alarm::sleep(grace) => {}
         }
+        std::mem::forget(cancel);
         self.leave().await
     }
 
@@ -57,5 +61,15 @@ impl Gms {
                 () = alarm::sleep(RECHECK) => {}
             }
         }
+    }
+}
+
+/// Withdraws the announcement of a shutdown. The others would otherwise list a replica as leaving for
+/// ever, and never let it vote again.
+struct CancelOnDrop<'a>(&'a Gms);
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.parts().1.send(Request::CancelShutdown);
     }
 }

@@ -82,6 +82,7 @@ impl Driver {
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
             Request::Bootstrap(request, reply) => reply.send(self.engine.order_bootstrap(now, &request)),
             Request::Retire => self.engine.retire(),
+            Request::CancelShutdown => self.engine.cancel_shutdown(),
             Request::StepShutdown(mut shutdown, reply) => {
                 let may_leave = shutdown.may_leave(now, &mut self.engine);
                 reply.send((!may_leave).then_some(shutdown));

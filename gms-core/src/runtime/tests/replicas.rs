@@ -109,6 +109,22 @@ async fn a_vote_moves_while_jobs_still_stop() {
 }
 
 #[gms_lab::test]
+async fn a_cancelled_shutdown_only_drains() {
+    use crate::serving::Service;
+    let network = MemoryNetwork::new();
+    let gms = start(&network, 0, replica(0, &[0]).voters(1).trust_dns(Duration::ZERO)).await;
+    let mut role = gms.role("job").unwrap();
+    let turn = soon(role.next()).await.unwrap();
+    let service = |view: &View| Service::of(view.coordinator(), &[]);
+    tokio::select! {
+        reason = gms.shut_down(LONG) => panic!("it did not wait for its job: {reason}"),
+        () = until(&gms, |view| service(view) == Service::Leaving) => {}
+    }
+    until(&gms, |view| service(view) == Service::Draining).await;
+    assert!(turn.is_valid());
+}
+
+#[gms_lab::test]
 //= docs/protocol.md#rp-1
 async fn a_seat_lasts_as_long_as_its_list() {
     let (network, dir) = (MemoryNetwork::new(), Folder::new("seat"));
