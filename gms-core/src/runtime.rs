@@ -19,10 +19,14 @@
 pub mod metrics;
 pub mod trace;
 
+// Rustdoc lists the methods of `Gms` in the order of their modules, and most programs need these.
+mod builder;
+mod serving;
+mod shutdown;
+
 mod advertise;
 mod alarm;
 pub(crate) mod blocked_udp;
-mod builder;
 mod client;
 mod delays;
 mod deprecated;
@@ -51,9 +55,7 @@ mod resolve;
 mod role;
 mod seat_watch;
 mod seeds;
-mod serving;
 mod shared;
-mod shutdown;
 pub(crate) mod sources;
 mod state_dir;
 mod stats;

@@ -34,9 +34,15 @@ use crate::wire::{Feature, WireVersion, WireVersions};
 
 /// A handle to a running member, created with [`Gms::builder`].
 ///
-/// The member runs on its own thread, so a busy application doesn't delay its heartbeats. Use
-/// [`role`](Self::role) or [`shards`](Self::shards) for exclusive work, and [`view`](Self::view)
-/// for the member list.
+/// The member runs on its own thread, so a busy application doesn't delay its heartbeats.
+///
+/// | to | call |
+/// | --- | --- |
+/// | route requests to healthy members | [`watch_serving`](Self::watch_serving) |
+/// | say whether this member should get requests | [`set_health`](Self::set_health) |
+/// | stop without counting as crashed | [`shut_down`](Self::shut_down) |
+/// | follow or read the member list | [`watch_members`](Self::watch_members), [`view`](Self::view) |
+/// | do exclusive work | [`role`](Self::role), [`shards`](Self::shards), [`lock`](Self::lock) |
 ///
 /// Clones are cheap and refer to the same member. Dropping the last one makes it leave in the
 /// background. Call [`leave`](Self::leave) to wait for that. Streams and roles don't keep the
