@@ -110,7 +110,8 @@ impl FromStr for Key {
     type Err = NotAKey;
 
     fn from_str(text: &str) -> Result<Self, NotAKey> {
-        let encoded = text.strip_prefix(PREFIX).ok_or(NotAKey)?;
+        // A key from a file or a secret store often ends with a newline.
+        let encoded = text.trim().strip_prefix(PREFIX).ok_or(NotAKey)?;
         let mut bytes = Zeroizing::new(STANDARD.decode(encoded).map_err(|_| NotAKey)?);
         let mut secret: [u8; SECRET_BYTES] = bytes.as_slice().try_into().map_err(|_| NotAKey)?;
         bytes.zeroize();
@@ -228,7 +229,9 @@ mod tests {
     fn generated_keys_differ_and_can_be_read() {
         let (one, two) = (Key::generate().unwrap(), Key::generate().unwrap());
         assert_ne!(one, two);
-        assert!(one.parse::<Key>().is_ok());
+        for (before, after) in [("", ""), ("", "\n"), (" ", "\r\n")] {
+            assert!(format!("{before}{}{after}", *one).parse::<Key>().is_ok(), "{after:?}");
+        }
     }
 
     #[test]
