@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime};
 use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::BlockedUdp;
+use gms_core::internal::{BlockedUdp, Mode, mode};
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -45,6 +45,8 @@ pub struct Recorder {
     view: Option<Arc<View>>,
     /// Its members, if it is large.
     members: Option<MemberList>,
+    /// The last view before a rejoin, until the next view is described.
+    former_view: Option<Arc<View>>,
     /// The evidence of the last event, if that was a view.
     removals: Removals,
     absences: Tracker,
@@ -70,6 +72,7 @@ impl Recorder {
             names,
             view: None,
             members: None,
+            former_view: None,
             removals: Removals::default(),
             absences: Tracker::default(),
             load: LoadMeter::default(),
@@ -120,10 +123,13 @@ impl Recorder {
         }
         match &mut kind {
             // It has missed views, so the next one has none to be compared with.
-            EventKind::Rejoined(_) => self.view = None,
+            EventKind::Rejoined(_) => self.former_view = self.view.take(),
             EventKind::ViewInstalled { changes, .. } => {
                 if let Core::ViewInstalled(change) = &stamped.event {
                     let before = self.view.replace(Arc::clone(&change.view));
+                    if let Some(former) = self.former_view.take() {
+                        changes.gone.retain(|name| !has_followed(name, &former, &change.view));
+                    }
                     changes.retagged = convert::retagged(before.as_deref(), &change.view);
                     changes.jobs =
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
@@ -210,6 +216,13 @@ impl Recorder {
         };
         Ok((stop_on_drop, crate::thread::spawn("gms-recorder", Box::pin(work))?))
     }
+}
+
+/// Whether a replica is in both views at one address. Replicas take new ids whenever they change
+/// clusters, but the API's events go by names, so such a member is not gone.
+fn has_followed(name: &str, former: &View, view: &View) -> bool {
+    let [old, new] = [former, view].map(|view| view.by_name(name).map(|it| it.endpoint.addr));
+    mode(view.seeds()) == Mode::Automatic && new.is_some() && old == new
 }
 
 /// Measures the load on this process and its machine.

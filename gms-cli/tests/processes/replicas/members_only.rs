@@ -80,6 +80,19 @@ fn a_working_cluster_notices_the_other_mode() {
     });
 }
 
+#[test]
+fn a_survivor_is_not_reported_as_gone() {
+    let cluster = Cluster::new(2);
+    let flags = format!("{ONLY} --voters 1");
+    let voter = cluster.replica(0, &[0], &flags);
+    stdout(&mut ask(&voter, "wait"));
+    let mut survivor = cluster.replica(1, &[0, 1], &flags);
+    survivor.wait_view(&["m0", "m1"]);
+    drop(voter);
+    survivor.wait_event("rejoined");
+    assert_eq!(survivor.wait_event("view_installed")["gone"], json!(["m0"]));
+}
+
 /// Follows all members into the file `all`, and the serving backends into `serving`.
 fn follow_both(cluster: &Cluster, at: &str) -> [Guard; 2] {
     [("all", ""), ("serving", " --serving --tag s=web")].map(|(file, filter)| {
