@@ -10,6 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
+use gms_core::seeds::SeedName;
 
 use crate::args::{At, Secret};
 use crate::exit::Failure;
@@ -178,6 +179,12 @@ fn how_to_start(at: &str) -> &'static str {
     }
 }
 
+/// Whether `at` names a TCP port beyond loopback, where a member serves its API only if it was told to.
+fn is_beyond_loopback(at: &str) -> bool {
+    let host = at.split('/').next().unwrap_or(at);
+    !at.starts_with("unix:") && SeedName::parse(host).is_ok_and(|host| !host.is_loopback())
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let at = &error.address;
@@ -187,6 +194,15 @@ impl From<Error> for Failure {
                 format!(
                     "this user may not use {at}: use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
                 )
+            }
+            ErrorKind::Unreachable(why) if is_beyond_loopback(at) && why.kind() == ConnectionRefused => {
+                format!(
+                    "no member answers at {at} (connection refused): by default a member's API listens only on loopback, so \
+                 run this command on its host, or give it that address in --http"
+                )
+            }
+            ErrorKind::Unreachable(why) if is_beyond_loopback(at) => {
+                format!("no member answers at {at} ({why}): check --at, and the network to that host")
             }
             ErrorKind::Unreachable(why) => format!(
                 "no member answers at {at} ({}): {}, or name the address of a running one with --at",
@@ -201,9 +217,10 @@ impl From<Error> for Failure {
                  the certificate contains"
             ),
             ErrorKind::TimedOut(time) => format!(
-                "the member at {at} did not answer within {}: it may be stopped or overloaded; look at it, or wait \
+                "the member at {at} did not answer within {}: it may be stopped or overloaded{}; look at it, or wait \
                  longer with --timeout",
-                gms_text::millis(time.as_millis().try_into().unwrap_or(u64::MAX))
+                gms_text::millis(time.as_millis().try_into().unwrap_or(u64::MAX)),
+                if is_beyond_loopback(at) { ", or behind a firewall" } else { "" }
             ),
             ErrorKind::Broken(why) if at.starts_with("unix:") => {
                 format!("{at} broke the connection ({why}): check that the member still runs")
@@ -223,5 +240,20 @@ impl From<Error> for Failure {
             ),
             _ => error.to_string(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_beyond_loopback_get_network_hints() {
+        for at in ["10.0.0.2:7780", "web:7780/ops/gms", "[fd00::2]:7780"] {
+            assert!(is_beyond_loopback(at), "{at}");
+        }
+        for at in ["127.0.0.1:7780/gms", "localhost:7780", "[::1]:7780", "0.0.0.0:7780", "unix:1"] {
+            assert!(!is_beyond_loopback(at), "{at}");
+        }
     }
 }

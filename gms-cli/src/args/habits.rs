@@ -1,6 +1,7 @@
-//! Tips for flags that users know from Serf, Consul and kubectl.
+//! Tips for unknown flags, settings and commands. A tip is likely, or absent.
 //!
-//! clap suggests the flag with the most similar spelling, which for these is the wrong one.
+//! Users bring words from Serf, Consul and kubectl. For those, the most similar spelling is the wrong
+//! guess, so tables name our form. Any other guess must pass as a typing mistake or a part of the name.
 
 use std::ffi::OsString;
 
@@ -12,7 +13,7 @@ const HABITS: [(&[&str], &str, &str); 10] = [
     (&["--format", "--output", "-o"], "json", ""),
     (&["--event-handler"], "on-event", " PROGRAM"),
     (&["--node", "--node-name"], "name", " NAME"),
-    (&["--retry-join", "--seeds", "--peers"], "join", " HOST:PORT,…"),
+    (&["--retry-join", "--start-join", "--seed", "--seeds", "--peers"], "join", " HOST:PORT,…"),
     (&["--encrypt", "--keyring-file"], "key", " FILE"),
     (&["--data-dir", "--snapshot"], "state-dir", " DIR"),
     (&["--log-level"], "log", " LEVEL"),
@@ -21,21 +22,63 @@ const HABITS: [(&[&str], &str, &str); 10] = [
     (&["--rpc-addr", "--http-addr"], "at", " HOST:PORT"),
 ];
 
-/// Replaces clap's tips, if the chosen command has our form of the unknown flag.
+/// Foreign commands, and what follows `gms` in the tip.
+const COMMANDS: [(&[&str], &str); 8] = [
+    (&["stop", "shutdown", "quit"], "leave"),
+    (&["start", "agent", "serve"], "run"),
+    (&["join"], "run --join HOST"),
+    (&["list", "ls", "nodes", "peers"], "members"),
+    (&["info", "health"], "status"),
+    (&["monitor", "watch"], "events"),
+    (&["force-leave", "kick", "evict"], "remove MEMBER"),
+    (&["log", "logs"], "events, or gms jobs logs JOB"),
+];
+
+/// Replaces clap's guesses with our form of a foreign word, and drops the unlikely ones.
 pub(super) fn suggest(mut error: clap::Error, root: &Command, args: &[OsString]) -> clap::Error {
     let command =
         args.iter().skip(1).fold(root, |command, arg| command.find_subcommand(arg).unwrap_or(command));
-    let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
-    if error.kind() == ErrorKind::UnknownArgument
-        && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidArg)
-        && let Some((_, flag, value)) =
-            HABITS.iter().find(|(foreign, flag, _)| foreign.contains(&unknown.as_str()) && has(flag))
-    {
+    let (typed, guessed) = match error.kind() {
+        ErrorKind::UnknownArgument => (ContextKind::InvalidArg, ContextKind::SuggestedArg),
+        ErrorKind::InvalidSubcommand => (ContextKind::InvalidSubcommand, ContextKind::SuggestedSubcommand),
+        _ => return error,
+    };
+    let Some(ContextValue::String(typed)) = error.get(typed).cloned() else { return error };
+    let is_first = args.get(1).is_some_and(|first| first == typed.as_str());
+    let tip = match COMMANDS.iter().find(|(foreign, _)| is_first && foreign.contains(&typed.as_str())) {
+        Some((_, ours)) => Some(format!("write gms {ours}")),
+        None => our_flag(&typed, command).map(|(flag, value)| format!("write --{flag}{value}")),
+    };
+    let mut guesses = match error.remove(guessed) {
+        Some(ContextValue::String(guess)) => vec![guess],
+        Some(ContextValue::Strings(guesses)) => guesses,
+        _ => Vec::new(),
+    };
+    let has_guessed = !guesses.is_empty();
+    guesses.retain(|guess| tip.is_none() && is_likely(&typed, guess));
+    if !guesses.is_empty() {
+        error.insert(guessed, ContextValue::Strings(guesses));
+    } else if has_guessed || tip.is_some() {
         // The usage line repeats clap's guess.
         error.remove(ContextKind::Usage);
-        error.remove(ContextKind::SuggestedArg);
-        let tip = format!("write --{flag}{value}");
+    }
+    if let Some(tip) = tip {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
+}
+
+/// Returns the command's form of a foreign flag, and what follows it in a tip.
+pub(super) fn our_flag(typed: &str, command: &Command) -> Option<(&'static str, &'static str)> {
+    let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
+    let habit = HABITS.iter().find(|(foreign, flag, _)| foreign.contains(&typed) && has(flag));
+    habit.map(|&(_, flag, value)| (flag, value))
+}
+
+/// Whether a user who wrote `typed` may well have meant `known`.
+pub(super) fn is_likely(typed: &str, known: &str) -> bool {
+    let [typed, known] = [typed, known].map(|name| name.trim_start_matches('-'));
+    let is_part = typed.len() >= 3 && (known.starts_with(typed) || known.ends_with(&format!("-{typed}")));
+    // Allow one typing mistake, and one more for every 7 characters.
+    is_part || typed.starts_with(known) || strsim::damerau_levenshtein(typed, known) <= known.len() / 7 + 1
 }

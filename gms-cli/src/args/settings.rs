@@ -13,8 +13,8 @@ use clap::{Arg, ArgAction, Command};
 use gms_text::{excerpt, limits};
 use toml::{Spanned, Value};
 
-use super::RunArgs;
 use super::values::OrOff;
+use super::{RunArgs, habits};
 use crate::exit::Failure;
 use crate::package;
 
@@ -267,11 +267,12 @@ fn detached(arg: &Arg) -> Arg {
 fn unknown(key: &str, run: &Command) -> String {
     // The comparison takes long for a long key.
     let key = &excerpt(key);
-    let names = known(run).filter_map(|arg| arg.get_long()).map(|flag| flag.replace('-', "_"));
-    let nearest = names
-        .max_by(|one, other| strsim::jaro_winkler(key, one).total_cmp(&strsim::jaro_winkler(key, other)));
-    let nearest = nearest.unwrap_or_default();
-    format!("there is no setting {key:?}: did you mean {nearest}? `gms config init` shows all")
+    let typed = key.to_lowercase().replace('_', "-");
+    let likely = known(run).filter_map(|arg| arg.get_long()).filter(|flag| habits::is_likely(&typed, flag));
+    let nearest = likely.min_by_key(|flag| strsim::damerau_levenshtein(&typed, flag));
+    let meant = habits::our_flag(&format!("--{typed}"), run).map(|(flag, _)| flag).or(nearest);
+    let guess = meant.map(|flag| format!("did you mean {}? ", flag.replace('-', "_"))).unwrap_or_default();
+    format!("there is no setting {key:?}: {guess}`gms config init` shows all")
 }
 
 fn values(value: &Value) -> Option<Vec<String>> {

@@ -71,9 +71,28 @@ fn habits_from_other_tools_get_our_form() {
         ("voters --format=json", "write --json"),
         ("jobs logs x -o json", "write --json"),
         ("run --event-handler ./hook", "write --on-event PROGRAM"),
+        ("stop", "write gms leave"),
+        ("start", "write gms run"),
+        ("restart", "unrecognized subcommand"),
         ("run --join dns:web", "write any:web"),
     ] {
         let said = complains(&mut folder.command(line), 2, &[tip]);
         assert!(!said.contains("similar"), "{said}");
     }
+}
+
+#[test]
+fn a_guess_is_likely_or_absent() {
+    let dir = TempDir::new().unwrap();
+    for (key, hint) in [
+        ("seeds", "did you mean join?"),
+        ("data_dir", "did you mean state_dir?"),
+        ("key_file", "did you mean key?"),
+        ("datacenter", "\"datacenter\": `gms config init`"),
+    ] {
+        dir.write("gms.toml", format!("{key} = 'a'"));
+        says(&mut dir.command("config check"), 2, hint);
+    }
+    says(&mut dir.command("membres"), 2, "'members'");
+    says(&mut dir.command("members --jsno"), 2, "'--json'");
 }
