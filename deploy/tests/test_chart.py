@@ -94,6 +94,17 @@ class Chart(unittest.TestCase):
         self.assertEqual(pod["spec"]["volumes"][0]["secret"]["secretName"], "1")
         self.assertEqual(pod["metadata"]["annotations"], {"scrape": "true"})
 
+    def test_env_keeps_its_numbers_and_replaces_defaults(self) -> None:
+        values = 'env={"A":1000000,"B":0.5,"C":false,"GMS_HTTP":"off","GMS_JOIN":"$(GMS_JOIN),other"}'
+        found = self.objects(run("helm", "template", "orders", CHART, f"--set-json={values}"))
+        [pod] = [it["spec"]["template"]["spec"] for it in found if it["kind"] == "StatefulSet"]
+        env: dict[str, list[str]] = {}
+        for it in pod["containers"][0]["env"]:
+            env.setdefault(it["name"], []).append(it.get("value"))
+        self.assertEqual(env["A"] + env["B"] + env["C"], ["1000000", "0.5", "false"])
+        self.assertEqual(env["GMS_HTTP"], ["off"])
+        self.assertEqual(len(env["GMS_JOIN"]), 2, "a value that builds on its default needs that")
+
     def test_each_protected_key_has_a_type_of_its_own(self) -> None:
         first, second = (self.render("protectKey=true")["Secret"] for _ in range(2))
         self.assertNotEqual(first["type"], second["type"])

@@ -23,7 +23,7 @@ nameOverride: ""
 fullnameOverride: ""
 # If empty, the volumes use the default storage class.
 storageClass: ""
-# Further settings, such as GMS_LOG_FORMAT: json.
+# Further settings, such as GMS_LOG_FORMAT: json. They win over the chart's own.
 env: {}
 
 # Add limits if a quota demands them. A throttled seed delays the leases of all jobs.

@@ -24,6 +24,50 @@
   {{- toJson $strings }}
 {{- end }}
 
+{{/* Numbers in a values file are floats, which Go would print as 1e+06. */}}
+{{- define "gms.text" }}
+  {{- if kindIs "float64" . }}{{ toJson . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
+{{- end }}
+
+{{- define "gms.defaultEnv" }}
+{{- $name := include "gms.fullname" . }}
+- name: GMS_NAME
+  valueFrom: { fieldRef: { fieldPath: metadata.name } }
+- { name: GMS_JOIN, value: "{{ $name }}-0.{{ $name }}:7790,{{ $name }}-1.{{ $name }}:7790,{{ $name }}-2.{{ $name }}:7790" }
+- { name: GMS_SEAT, value: "$(GMS_NAME).{{ $name }}:7790" }
+- { name: GMS_HTTP, value: "[::]:7780" }
+- { name: GMS_KEY, value: /etc/gms/key }
+- { name: GMS_HTTP_SECRET, value: /etc/gms/http-secret }
+- { name: GMS_STATE_DIR, value: /var/lib/gms }
+- { name: GMS_DURABLE_SCHEDULES, value: "true" }
+- { name: GMS_HISTORY_FILE, value: /var/lib/gms/history }
+{{- end }}
+
+{{/* The names of the defaults that `env` replaces, with commas. Server-side apply refuses a duplicate name. */}}
+{{- define "gms.replacedEnv" }}
+  {{- $own := .Values.env | default dict }}
+  {{- $replaced := list }}
+  {{- range $default := include "gms.defaultEnv" . | fromYamlArray }}
+    {{- /* A value may build on a default, as GMS_SEAT does on GMS_NAME. */}}
+    {{- $isUsed := or (eq .name "GMS_NAME") (toJson $own | contains (printf "$(%s)" .name)) }}
+    {{- if and (hasKey $own .name) (not $isUsed) }}
+      {{- /* Up to 0.1.8, an override came after its default. A patch that drops one of the two deletes both. */}}
+      {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "gms.fullname" $) }}
+      {{- $found := list }}
+      {{- range dig "spec" "template" "spec" "containers" list $live }}
+        {{- range .env }}
+          {{- if eq .name $default.name }}{{ $found = append $found .value }}{{ end }}
+        {{- end }}
+      {{- end }}
+      {{- $wasReplaced := dig "metadata" "annotations" "gms/replaced-env" "" $live | splitList "," | has .name }}
+      {{- if or $wasReplaced (not $found) (deepEqual $found (list .value)) }}
+        {{- $replaced = append $replaced .name }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- join "," $replaced }}
+{{- end }}
+
 {{- define "gms.preferOtherZones" }}
 podAntiAffinity:
   preferredDuringSchedulingIgnoredDuringExecution:

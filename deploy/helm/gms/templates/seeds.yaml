@@ -1,6 +1,7 @@
 # The objects of deploy/kubernetes/gms.yaml, which gives the reason for each setting.
 {{- $name := include "gms.fullname" . }}
 {{- $fallbacks := include "gms.fallbacks" . | fromYaml }}
+{{- $replacedEnv := include "gms.replacedEnv" . }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,6 +20,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: "{{ $name }}"
+  {{- with $replacedEnv }}
+  annotations: { gms/replaced-env: {{ quote . }} }
+  {{- end }}
 spec:
   serviceName: "{{ $name }}"
   replicas: 3
@@ -62,18 +66,13 @@ spec:
           image: {{ .Values.image | quote }}
           args: [run]
           env:
-            - name: GMS_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - { name: GMS_JOIN, value: "{{ $name }}-0.{{ $name }}:7790,{{ $name }}-1.{{ $name }}:7790,{{ $name }}-2.{{ $name }}:7790" }
-            - { name: GMS_SEAT, value: "$(GMS_NAME).{{ $name }}:7790" }
-            - { name: GMS_HTTP, value: "[::]:7780" }
-            - { name: GMS_KEY, value: /etc/gms/key }
-            - { name: GMS_HTTP_SECRET, value: /etc/gms/http-secret }
-            - { name: GMS_STATE_DIR, value: /var/lib/gms }
-            - { name: GMS_DURABLE_SCHEDULES, value: "true" }
-            - { name: GMS_HISTORY_FILE, value: /var/lib/gms/history }
+            {{- range include "gms.defaultEnv" . | fromYamlArray }}
+            {{- if not (splitList "," $replacedEnv | has .name) }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
             {{- range $variable, $value := .Values.env }}
-            - { name: {{ quote $variable }}, value: {{ quote $value }} }
+            - { name: {{ quote $variable }}, value: {{ include "gms.text" $value | quote }} }
             {{- end }}
           ports:
             - { name: members-udp, containerPort: 7790, protocol: UDP }
@@ -93,13 +92,13 @@ spec:
             - { name: state, mountPath: /var/lib/gms }
       volumes:
         - name: secrets
-          secret: { secretName: "{{ .Values.existingSecret | default $name }}", defaultMode: 0440 }
+          secret: { secretName: "{{ .Values.existingSecret | default $name | include "gms.text" }}", defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata: { name: state }
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storageClass }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ include "gms.text" . | quote }}
         {{- end }}
         resources:
           requests: { storage: 1Gi }
