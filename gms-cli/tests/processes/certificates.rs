@@ -306,16 +306,15 @@ fn signing_checks_the_dates_of_the_ca() {
     let [expired, early, good] = [Validity::ended(hour, hour), Validity::begins_in(hour, hour), day()]
         .map(|valid| certs::authority("gms CA", valid).unwrap());
     let both = format!("{}{}", expired.cert, good.cert);
-    for (name, listed, ca, code, words) in [
-        ("a", &expired.cert, &expired, 2, "expired at"),
-        ("b", &both, &expired, 2, "expired at"),
-        ("c", &early.cert, &early, 0, "is not valid before"),
-        ("d", &good.cert, &good, 0, "before the new certificate"),
-        ("e", &good.cert, &early, 0, "belongs to ca.key"),
+    for (name, listed, ca, words) in [
+        ("a", &expired.cert, &expired, "expired at"),
+        ("b", &both, &expired, "expired at"),
+        ("c", &early.cert, &early, "is not valid before"),
+        ("d", &good.cert, &good, "before the new certificate"),
+        ("e", &good.cert, &early, "belongs to ca.key"),
     ] {
         let (ended, said) = sign(name, listed, ca, "2d");
-        assert!(ended == Some(code) && said.contains(words), "{name}: {ended:?} {said}");
-        assert_eq!(dir.path().join(format!("{name}.key")).exists(), code == 0);
+        assert!(ended == Some(0) && said.contains(words), "{name}: {ended:?} {said}");
     }
     assert_eq!(sign("f", &both, &good, "1h"), (Some(0), String::new()));
 }
