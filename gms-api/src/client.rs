@@ -8,7 +8,7 @@ pub(crate) mod changes;
 mod claims;
 mod endpoint;
 pub(crate) mod error;
-mod events;
+pub(crate) mod events;
 mod failover;
 mod homes;
 mod members;

@@ -5,6 +5,8 @@ pub use crate::client::changes::ChangeSignal;
 #[cfg(feature = "client")]
 pub use crate::client::error::wrong_dates;
 #[cfg(feature = "client")]
+pub use crate::client::events::peek_events;
+#[cfg(feature = "client")]
 pub use crate::client::requests::{peek_list, peek_view};
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::members::{

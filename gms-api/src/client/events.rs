@@ -28,6 +28,11 @@ pub struct Events {
     has_stopped: bool,
 }
 
+/// Like [`Client::events_with_quiet`], for a caller that routes nothing by the warnings.
+pub async fn peek_events(client: &Client, after: Option<&str>) -> Result<Events, Error> {
+    client.events_at_any(after, "?quiet=true&follows=false").await
+}
+
 impl Client {
     /// Follows the events after the one with the id `after`, or from now on. The id `0` asks for all
     /// events that the member still has.

@@ -28,7 +28,8 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
         past[past.len().saturating_sub(last)..].iter().try_for_each(print)?;
         return Ok(Code::Success);
     }
-    follow(&member, None, args.with_quiet, &|news| match news {
+    let warnings = if args.with_quiet { Warnings::Followed } else { Warnings::Omitted };
+    follow(&member, None, warnings, &|news| match news {
         News::Told(event) => match shown(event.clone()) {
             Some(event) => print(&event),
             None => Ok(()),
@@ -41,6 +42,16 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
+/// Whether a reader gets the early warnings that a peer has gone quiet.
+#[derive(Clone, Copy)]
+pub(super) enum Warnings {
+    Omitted,
+    /// A person reads them.
+    Shown,
+    /// A program may route by them, so the member tests its own links.
+    Followed,
+}
+
 /// What [`follow`] passes to its callback.
 pub(super) enum News<'a> {
     Told(&'a Event),
@@ -51,15 +62,14 @@ pub(super) enum News<'a> {
 /// Hands on the events after the id `last`, or from now on, until the member stops.
 ///
 /// Only the first connection has to succeed: a member that goes away later may come back.
-/// `with_quiet` also asks for the early warnings that a peer has gone quiet.
 pub(super) fn follow(
     member: &Blocking,
     last: Option<&str>,
-    with_quiet: bool,
+    warnings: Warnings,
     hear: &dyn Fn(News<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     member.ask(async |client| {
-        let mut events = connect(client, last, with_quiet).await?;
+        let mut events = connect(client, last, warnings).await?;
         let mut reporter = None;
         loop {
             match events.next().await {
@@ -71,7 +81,7 @@ pub(super) fn follow(
                     };
                     if is_other_member && matches!(event.kind, EventKind::Lagged { restarted: true, .. }) {
                         // Members up to 0.1.5 would now replay their whole past.
-                        events = reconnect(client, None, with_quiet).await;
+                        events = reconnect(client, None, warnings).await;
                     }
                     hear(News::Told(&event))?;
                 }
@@ -80,21 +90,25 @@ pub(super) fn follow(
                 Err(_) => {
                     hear(News::Broke)?;
                     tokio::time::sleep(RETRY_FIRST).await;
-                    events = reconnect(client, events.last_id(), with_quiet).await;
+                    events = reconnect(client, events.last_id(), warnings).await;
                 }
             }
         }
     })
 }
 
-async fn connect(client: &Client, last: Option<&str>, with_quiet: bool) -> Result<Events, Error> {
-    if with_quiet { client.events_with_quiet(last).await } else { client.events(last).await }
+async fn connect(client: &Client, last: Option<&str>, warnings: Warnings) -> Result<Events, Error> {
+    match warnings {
+        Warnings::Omitted => client.events(last).await,
+        Warnings::Shown => gms_api::internal::peek_events(client, last).await,
+        Warnings::Followed => client.events_with_quiet(last).await,
+    }
 }
 
-async fn reconnect(client: &Client, last: Option<&str>, with_quiet: bool) -> Events {
+async fn reconnect(client: &Client, last: Option<&str>, warnings: Warnings) -> Events {
     let mut wait = RETRY_FIRST;
     loop {
-        if let Ok(events) = connect(client, last, with_quiet).await {
+        if let Ok(events) = connect(client, last, warnings).await {
             return events;
         }
         wait = (wait * 2).min(RETRY_MAX);

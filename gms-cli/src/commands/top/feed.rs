@@ -87,8 +87,7 @@ fn follow_events(client: &Blocking, happened: &Sender<()>, news: &Sender<News>) 
     let closed = |_| Failure::closed_output();
     loop {
         // Event id 0 asks for all events from the start: a member that has restarted has new ones.
-        let with_quiet_events = true;
-        let ended = follow(client, Some("0"), with_quiet_events, &|heard| {
+        let ended = follow(client, Some("0"), events::Warnings::Shown, &|heard| {
             if let events::News::Told(event) = heard {
                 news.send(News::Event(event.clone().into())).map_err(closed)?;
                 let _ = happened.send(());
