@@ -38,8 +38,15 @@ pub(crate) fn progress(world: &World) -> Progress {
 }
 
 /// The job's progress at the end of a script, for each of the three ways in which workers connect.
-fn ends(script: impl Fn(u64) -> Scenario) -> [Progress; 3] {
-    [0, 1, 2].map(|seed| progress(&run(script(seed)).world))
+fn ends(script: impl Fn(u64) -> Scenario) -> Vec<Progress> {
+    sample(0..3).map(|seed| progress(&run(script(seed)).world)).collect()
+}
+
+#[track_caller]
+fn assert_counts(script: impl Fn(u64) -> Scenario, expected: (u64, u64)) {
+    for (seed, progress) in ends(script).into_iter().enumerate() {
+        assert_eq!(counts(progress), expected, "seed {seed}");
+    }
 }
 
 /// The world after `time` seconds, for each of the three ways in which workers connect.
@@ -130,17 +137,17 @@ fn a_hung_run_is_still_watched_after_a_lower_wire_version_has_dropped_its_pause(
 #[test]
 //= docs/protocol.md#sc-8
 fn a_time_that_comes_while_the_cluster_waits_for_a_seed_runs_late() {
-    assert_eq!(ends(seed_stays_down).map(counts), [(4, 0); 3]);
+    assert_counts(seed_stays_down, (4, 0));
 }
 
 #[test]
 //= docs/protocol.md#sc-5
 //= docs/protocol.md#sc-15
 fn a_due_time_runs_or_is_counted_after_a_change_or_a_pause() {
-    assert_eq!(ends(changed_while_due).map(counts), [(4, 0); 3]);
+    assert_counts(changed_while_due, (4, 0));
     let lacks_it = |seed| while_due(seed, "{ at = '20s', do = 'job', hosts = '0-2', every = '40s' }");
-    assert_eq!(ends(lacks_it).map(counts), [(1, 1); 3]);
-    assert_eq!(ends(paused_while_due).map(counts), [(1, 1); 3]);
+    assert_counts(lacks_it, (1, 1));
+    assert_counts(paused_while_due, (1, 1));
 }
 
 #[test]
@@ -157,8 +164,8 @@ fn a_failing_job_uses_its_retries_and_empties_its_queue_of_notices() {
 #[test]
 //= docs/protocol.md#sc-10
 fn a_pause_leaves_its_time_out_and_a_late_start_counts_it() {
-    assert_eq!(ends(run_during_pause).map(counts), [(1, 0); 3]);
-    assert_eq!(ends(workers_return_late).map(counts), [(1, 1); 3]);
+    assert_counts(run_during_pause, (1, 0));
+    assert_counts(workers_return_late, (1, 1));
 }
 
 #[test]

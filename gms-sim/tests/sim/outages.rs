@@ -70,15 +70,14 @@ fn takings(site: &Scenario, planted: &[Planted]) -> usize {
     let has_work = |world: &World| world.view(0).roles().iter().any(|it| it.member() == Some(world.id(3)));
     let mut world = begin(site.clone());
     world.wait(seconds(20), has_work);
-    let count = (0..sample_or_all(4, 10))
-        .filter(|_| {
-            world.inflict(Fault::Down { host: 3 });
-            world.pass(seconds(2));
-            world.inflict(Fault::Up { host: 3 });
-            world.pass(seconds(if site.shards > 0 { 4 } else { 12 }));
-            has_work(&world)
-        })
-        .count();
+    let mut count = 0;
+    for _ in 0..sample_or_all(4, 10) {
+        world.inflict(Fault::Down { host: 3 });
+        world.pass(seconds(2));
+        world.inflict(Fault::Up { host: 3 });
+        world.pass(seconds(if site.shards > 0 { 4 } else { 12 }));
+        count += usize::from(has_work(&world));
+    }
     // The longest backoff is 60 T, and jobs spread 6 T later, between two runs.
     world.wait(seconds(75), has_work);
     count

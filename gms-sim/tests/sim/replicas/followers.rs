@@ -47,6 +47,7 @@ fn keeps(world: &mut World, host: Host, span: Duration, wanted: &str) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 pub(super) fn days_judge_the_followers() {
     let (_, draw) = gms_sim::mixed::KINDS.iter().find(|(name, _)| *name == "members-only").unwrap();
     let violation = run::run(draw(2)).unwrap().violation;
