@@ -55,13 +55,13 @@ impl Validity {
         Self { from: now - BACKDATED, until: later(now, time) }
     }
 
-    /// Like [`Self::for_next`], but backdated by at most `time`.
+    /// Like [`Self::for_next`], but backdated by at most twice `time`.
     ///
     /// Members warn in the last tenth of a period. With a whole hour in the past, a certificate for a
     /// few minutes would need renewing from the start.
     pub fn around_now(time: Duration) -> Self {
         let now = OffsetDateTime::now_utc();
-        Self { from: now - BACKDATED.min(time), until: later(now, time) }
+        Self { from: now - BACKDATED.min(time.saturating_mul(2)), until: later(now, time) }
     }
 
     /// A period of length `time` that ended `ago` before now.
