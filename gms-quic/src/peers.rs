@@ -138,13 +138,15 @@ impl Peers {
             Some(Peer::Linked(old)) if old.rank == link.rank => return (Waiting::default(), Arc::clone(old)),
             Some(Peer::Linked(old)) => {
                 let old = Arc::clone(old);
+                // A link that brings its dialler's new certificate wins, however young the old one is.
+                let is_successor =
+                    if link.dialled { old.is_outdated() } else { link.has_other_certificate_than(&old) };
                 // After simultaneous dials, both sides keep the lower rank. Otherwise the peer has
-                // lost the old link, or one side has renewed its certificate.
+                // lost the old link.
                 let together = old.dialled != link.dialled && started.since(old.since) < overlap;
-                let (kept, other) =
-                    if together && old.rank < link.rank { (&old, link) } else { (link, &old) };
-                let is_planned = together || old.is_outdated() || link.has_other_certificate_than(&old);
-                other.set_end(if is_planned { LinkEnd::Replaced } else { LinkEnd::Broken });
+                let keeps_old = together && !is_successor && old.rank < link.rank;
+                let (kept, other) = if keeps_old { (&old, link) } else { (link, &old) };
+                other.set_end(if together || is_successor { LinkEnd::Replaced } else { LinkEnd::Broken });
                 // The side that dialled the losing link closes it, after a grace period.
                 if other.dialled {
                     other.retired.notify_one();
@@ -234,6 +236,11 @@ impl Peers {
     /// Returns whether `link` is the active one for its address.
     pub(crate) fn is_in_use(&self, link: &Link) -> bool {
         matches!(self.by_addr.get(&link.peer), Some(Peer::Linked(used)) if used.serial == link.serial)
+    }
+
+    /// Returns whether the active link to this address shows our current certificate.
+    pub(crate) fn has_current_link(&self, to: SocketAddr) -> bool {
+        matches!(self.by_addr.get(&to), Some(Peer::Linked(used)) if !used.is_outdated())
     }
 
     pub(crate) fn links(&self) -> impl Iterator<Item = &Arc<Link>> {

@@ -18,12 +18,11 @@ use tokio::time::timeout;
 use crate::link::Link;
 use crate::peers::Dial;
 use crate::shared::{Shared, lock};
-use crate::{connections, report};
+use crate::{connections, report, streams};
 
 /// Most handshakes at a time. A voter may have a thousand links, and their heartbeats share this thread.
 const TRIALS_MAX: usize = 16;
-/// The pause between two rounds. No multiple of it is the 3 s after which opposite dials stop counting as
-/// simultaneous, where the two ends could choose different links.
+/// The pause between two rounds of trials.
 const PAUSE: Duration = Duration::from_secs(2);
 /// Each refused trial lengthens the pause, so that lasting refusals cost at most 20 handshakes a second.
 const PAUSE_PER_REFUSAL: Duration = Duration::from_millis(50);
@@ -60,7 +59,12 @@ async fn try_all(shared: &Arc<Shared>) {
 }
 
 async fn try_successor(shared: Arc<Shared>, old: Arc<Link>) {
-    // The peer may have renewed too, and dialled first.
+    if shared.peers().has_current_link(old.peer) {
+        // The peer may have taken the two links for simultaneous dials, and chosen the old one. It would
+        // then see our old certificate for as long as that stays open.
+        tokio::spawn(async move { streams::close_retired(&shared, &old).await });
+        return;
+    }
     if !shared.peers().is_in_use(&old) {
         return;
     }

@@ -129,8 +129,8 @@ async fn more_datagrams(link: &Link, into: &mut Vec<Bytes>) -> Option<Connection
 }
 
 /// Closes a replaced link after a grace period for messages in flight. Only the side that dialled
-/// does this.
-async fn close_retired(shared: &Shared, link: &Link) {
+/// does this, or one that has renewed its certificate.
+pub(crate) async fn close_retired(shared: &Shared, link: &Link) {
     tokio::time::sleep(RETIRED_FOR).await;
     if !shared.peers().is_in_use(link) {
         link.connection.close(CloseCode::Replaced.code(), b"");

@@ -120,6 +120,22 @@ async fn a_renewal_ends_no_watch_of_the_peer() {
     }
 }
 
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
+async fn a_successor_beats_a_young_connection() {
+    let ca = authority();
+    let (one, two) = (Host::start(&issue(&ca), &[&ca]).await, Host::start(&issue(&ca), &[&ca]).await);
+    two.talk_to(&one).await;
+    // If these counted as simultaneous dials, chance would decide each time, and a loser would dial again.
+    for (renewing, peer) in [(&one, &two), (&two, &one)].repeat(3) {
+        let before = peer.transport.stats().connections_accepted;
+        renewing.reload(&issue(&ca), &[&ca]).unwrap();
+        eventually(|| peer.sees(renewing)).await;
+        renewing.talk_to(peer).await;
+        assert_eq!(peer.transport.stats().connections_accepted, before + 1);
+    }
+}
+
 fn issue(ca: &Pem) -> Pem {
     certs::member(ca, CLUSTER, "m", valid()).unwrap()
 }
