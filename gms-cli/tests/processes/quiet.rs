@@ -87,7 +87,7 @@ fn absences_and_addresses_outlast_a_restart() {
         }
     }
     let by_address = format!("why {}", b.addr);
-    says(&mut ask(&a, &by_address), 0, "It was out of service 2 times");
+    says(&mut ask(&a, &by_address), 0, "Earlier, it was out of service 2 times");
     let (ip, _) = b.addr.rsplit_once(':').unwrap();
     says(&mut ask(&a, &format!("why {ip}")), 1, "2 members run at");
     says(&mut ask(&a, &format!("why {ip}:1")), 1, "has never seen");

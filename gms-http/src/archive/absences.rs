@@ -54,7 +54,7 @@ impl Cause {
             Self::Leaving => ("leaving", "it began to shut down"),
             Self::Left => ("left", "it left the cluster"),
             Self::Removed => ("removed", "it was removed"),
-            Self::Gone => ("gone", "it dropped off the list"),
+            Self::Gone => ("gone", "it was missing from the view"),
         }
     }
 
@@ -165,12 +165,13 @@ impl Absences {
     /// Returns the sentences that `gms why` adds to its summary, each after a space.
     pub(super) fn summary(&self, name: &str) -> String {
         let Some(Past { kept, forgotten, .. }) = self.members.get(name) else { return String::new() };
-        // The summary tells the present state anyway.
-        let Some(last) = kept.iter().rfind(|it| it.end.is_some()) else { return String::new() };
-        let count = kept.iter().filter(|it| it.end.is_some()).count() + forgotten;
+        // The summary tells the present state anyway, and every start waits for a first check.
+        let counts = |it: &&Absence| it.end.is_some() && it.causes != [Cause::Unchecked];
+        let Some(last) = kept.iter().rfind(counts) else { return String::new() };
+        let count = kept.iter().filter(counts).count() + forgotten;
         let times = if count == 1 { "once,".into() } else { format!("{count} times, last") };
         let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
-        format!(" It was out of service {times} for {}: {}.{rest}", last.length(), last.reasons())
+        format!(" Earlier, it was out of service {times} for {}: {}.{rest}", last.length(), last.reasons())
     }
 }
 
@@ -227,9 +228,11 @@ impl Absence {
             None if self.is_late.0 => format!("{name} was already out of service, and still is: {reasons}."),
             None => format!("{name} went out of service, and is still out: {reasons}."),
             Some(State::Unheard) => {
-                format!("{ended} Then this member heard nobody, so it was itself probably cut off.")
+                format!("{ended} Then the member that you asked heard nobody, and was probably cut off.")
             }
-            Some(State::Unknown) => format!("{ended} This member stopped before it saw the end."),
+            Some(State::Unknown) => {
+                format!("{ended} The member that you asked stopped before it saw the end.")
+            }
             Some(_) => ended,
         };
         told.at =
@@ -298,7 +301,8 @@ mod tests {
         assert_eq!(told[0].causes, ["draining", "left", "unchecked"]);
         assert!(told[0].text.starts_with("c was out of service for at most 60.0 s: it was drained, then"));
         assert!(
-            all.summary("c").starts_with(" It was out of service 1001 times, last for 1.0 s: it went quiet.")
+            all.summary("c")
+                .starts_with(" Earlier, it was out of service 1001 times, last for 1.0 s: it went quiet.")
         );
     }
 
@@ -308,6 +312,14 @@ mod tests {
         all.take(change("c", 0, State::Out(Cause::Gone)));
         all.take(change("c", 2, State::Held));
         assert!(all.of("c").is_empty() && all.summary("c").is_empty());
+    }
+
+    #[test]
+    fn the_summary_omits_the_first_check() {
+        let mut all = Absences::default();
+        all.take(change("c", 0, State::Out(Cause::Unchecked)));
+        all.take(change("c", 1, State::Serving));
+        assert!(all.of("c").len() == 1 && all.summary("c").is_empty());
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use gms_api::convert::whole_millis;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State, Status};
-use gms_core::internal::Service;
+use gms_core::internal::{Service, Shown};
 
 use super::call::Call;
 use crate::archive::{Archive, Now, explain};
@@ -34,6 +34,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
+            allow_for_own_cut(&mut story, &app.control.shown());
             match waits_for {
                 Some(advice) if story.is_member => story.advice = advice,
                 Some(advice) => story.advice.extend(advice),
@@ -52,9 +53,26 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
             Ok(story)
         }
         None => Err(Problem::not_found(format!(
-            "{} has never seen a member {name:?}: check the name, or ask a member that runs for longer, with --at",
-            now.me
+            "{} has never seen a member {name:?}: {}, or ask a member that runs for longer, with --at",
+            now.me,
+            if name.parse::<SocketAddr>().is_ok() {
+                "try the address without its port"
+            } else {
+                "check the name"
+            }
         ))),
+    }
+}
+
+/// Keeps a story from blaming a member that is held as quiet: the fault may well be on this side.
+fn allow_for_own_cut(story: &mut Story, shown: &Shown) {
+    let (name, me) = (&story.member, &story.asked);
+    let listed = shown.list.as_ref().and_then(|list| list.by_name(name));
+    if !story.is_member && listed.is_some_and(|it| shown.quiet.contains(&it.id)) {
+        story.summary = format!(
+            "{name} is quiet, and {me} went on without it. {me} still lists it, because {me} itself may be cut off."
+        );
+        story.advice = vec![format!("Check the network of {me} first: run gms status there.")];
     }
 }
 

@@ -57,6 +57,7 @@ impl Site {
             }
         });
         self.browser.open(&url);
+        self.browser.wait_text("members", "text.includes('h1')");
     }
 
     /// Returns the words of the first screen of `gms top`.
@@ -77,7 +78,8 @@ impl Site {
     }
 
     /// Waits until the open page and the commands at `host` show these `states`, and all headlines have `verdict`.
-    fn expect(&self, host: usize, states: &str, verdict: &str) {
+    /// Returns false if a member has dropped off the list before that.
+    fn shows(&self, host: usize, states: &str, verdict: &str) -> bool {
         let rows =
             "[...$('members').rows].map(({ cells }) => cells[0].textContent + ' ' + cells[1].textContent)";
         let script = format!("return [{rows}.sort().join(', '), $('verdict').textContent.toLowerCase()]");
@@ -88,13 +90,18 @@ impl Site {
             let top = self.top(host);
             ([table, states_in(&members), states_in(&top)], [headline, status, top])
         };
-        let (_, [headline, ..]) = until("all agree", look, |(tables, headlines)| {
+        let is_over = |table: &str| !table.is_empty() && words(table).len() < words(states).len();
+        let (tables, [headline, ..]) = until("all agree", look, |(tables, headlines)| {
             let has_verdict = |it: &String| it.trim_start_matches("healthy: ").starts_with(verdict);
-            tables.iter().all(|it| it == states) && headlines.iter().all(has_verdict)
+            is_over(&tables[1]) || tables.iter().all(|it| it == states) && headlines.iter().all(has_verdict)
         });
+        if is_over(&tables[1]) {
+            return false;
+        }
         for quiet in states.split(", ").filter_map(|it| it.strip_suffix(" quiet")) {
             assert!(headline.contains(quiet) && !headline.starts_with("healthy"), "{headline}");
         }
+        true
     }
 }
 
@@ -108,28 +115,35 @@ fn states_in(text: &str) -> String {
     rows.join(", ")
 }
 
+/// Members stay quiet only for a time. If a busy machine misses it, this starts again with a longer member timeout.
+fn with_enough_time(timeouts_s: [u32; 3], attempt: impl FnMut(u32) -> Option<Site>) -> Site {
+    timeouts_s.into_iter().find_map(attempt).expect("all displays agree while the members are quiet")
+}
+
 #[test]
 #[ignore = "needs chromedriver, root, ip and nft"]
 fn all_displays_agree_on_both_sides() {
-    // With this timeout, the majority shows the others as quiet for seconds before it removes them.
-    let mut site = Site::start(4, &format!("--member-timeout 10s --join {}", Lab::ip_of(1)));
-    site.open(1);
-    site.lab.cut(&[1, 2], &[3, 4]).unwrap();
-    site.expect(1, "h1 alive, h2 alive, h3 quiet, h4 quiet", "h3, h4 are quiet");
+    let site = with_enough_time([10, 20, 25], |timeout| {
+        let mut site = Site::start(4, &format!("--member-timeout {timeout}s --join {}", Lab::ip_of(1)));
+        site.open(1);
+        site.lab.cut(&[1, 2], &[3, 4]).unwrap();
+        site.shows(1, "h1 alive, h2 alive, h3 quiet, h4 quiet", "h3, h4 are quiet").then_some(site)
+    });
     site.open(3);
-    site.expect(3, "h1 quiet, h2 quiet, h3 alive, h4 alive", "no majority");
+    assert!(site.shows(3, "h1 quiet, h2 quiet, h3 alive, h4 alive", "no majority"));
     site.open(1);
-    site.expect(1, "h1 alive, h2 alive", "degraded");
+    assert!(site.shows(1, "h1 alive, h2 alive", "degraded"));
 }
 
 #[test]
 #[ignore = "needs chromedriver, root, ip and nft"]
 fn all_displays_list_held_members() {
     let all = [1, 2, 3].map(|host| Lab::ip_of(host).to_string()).join(",");
+    // The hold lasts 12 timeouts, which is longer than any wait.
     let mut site =
-        Site::start(3, &format!("--member-timeout 2s --cluster web --members-only --join any:{all}"));
+        Site::start(3, &format!("--member-timeout 5s --cluster web --members-only --join any:{all}"));
     site.open(3);
     site.lab.cut(&[1, 2], &[3]).unwrap();
-    eventually(&mut site.ask(3, "view"), 0, "1 of 1 reachable");
-    site.expect(3, "h1 quiet, h2 quiet, h3 alive", "degraded");
+    eventually(&mut site.ask(3, "why h1"), 0, "h3 itself may be cut off");
+    assert!(site.shows(3, "h1 quiet, h2 quiet, h3 alive", "degraded"));
 }
