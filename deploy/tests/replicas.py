@@ -176,8 +176,10 @@ def many_joins(lab: Lab) -> None:
         sh("rm -r " + " ".join(f"{it}.*" for it in guests))
     newcomers = [lab.start(gms=SHIFTED) for _ in range(2)]
     lab.settle(5)
+    compare_costs(lab, veterans, newcomers)
     # A member remembers 1024 views and 1024 departures, so it grows until it has seen that many.
-    full = 120
+    # Tables of names and keys hold up to 4096 small entries, which the slack covers for 400 joins.
+    full = 160
     if rounds <= full + 3:
         print("too few joins to judge memory")
     for replica, series in zip(veterans, zip(*samples)):
@@ -185,7 +187,6 @@ def many_joins(lab: Lab) -> None:
         print(f"{replica}: {stored[-1]} bytes stored; kB of memory:", *memory[:: rounds // 8], memory[-1])
         for values, since, slack in (memory, full, 1024), (stored, 4, 512), (files, 4, 8):
             assert min(values[-3:]) <= max(values[:since]) + slack, f"{replica} keeps growing: {values}"
-    compare_costs(lab, veterans, newcomers)
 
 
 @scenario
