@@ -160,7 +160,7 @@ replicas() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
-    beside python_step 60m "replicas: one cluster" deploy/tests/replicas.py "$gms"
+    beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
 }

@@ -178,14 +178,15 @@ def many_joins(lab: Lab) -> None:
     lab.settle(5)
     compare_costs(lab, veterans, newcomers)
     # A member remembers 1024 views and 1024 departures, so it grows until it has seen that many.
-    # Tables of names and keys hold up to 4096 small entries, which the slack covers for 400 joins.
-    full = 160
+    full = 120
     if rounds <= full + 3:
         print("too few joins to judge memory")
     for replica, series in zip(veterans, zip(*samples)):
         memory, stored, files = zip(*series)
         print(f"{replica}: {stored[-1]} bytes stored; kB of memory:", *memory[:: rounds // 8], memory[-1])
-        for values, since, slack in (memory, full, 1024), (stored, 4, 512), (files, 4, 8):
+        # Tables of names and keys still fill, up to 4096 small entries. The slack covers 400 joins.
+        spans = [(memory[: since + 40], since, 1024) for since in range(full, rounds, 40)]
+        for values, since, slack in *spans, (stored, 4, 512), (files, 4, 8):
             assert min(values[-3:]) <= max(values[:since]) + slack, f"{replica} keeps growing: {values}"
 
 
