@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -160,7 +160,7 @@ replicas() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
-    beside python_step 20m "replicas: one cluster" deploy/tests/replicas.py "$gms"
+    beside python_step 20m "replicas: one cluster" env JOINS=80 deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
 }
@@ -321,6 +321,14 @@ ordinary() {
         deploy/tests/ordinary.py "$GMS_RELEASED_0_1_8@e0dcc776" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
+}
+
+# The memory and CPU time of members after 2000 joins, for which an unoptimised program is too slow.
+joins() {
+    is_root || { not_here "joins: both transports" "needs root" && return; }
+    release_files
+    python_step 20m "joins: both transports" \
+        deploy/tests/replicas.py "$target"/long/dist/gms-*-linux many_joins many_joins_over_quic
 }
 
 # Clusters above 32 members, and overload.
