@@ -1,7 +1,7 @@
 //! Finds the hosts that lag in a change of the CA, before its next step shuts them out.
 //!
 //! Every member must trust the new CA before any gets a certificate from it, and have such a certificate
-//! before any drops the old CA. The findings are only notes, because a cluster may use several CAs for good.
+//! before any drops the old CA. The findings are only notes, because a cluster may always use several CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
