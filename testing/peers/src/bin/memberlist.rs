@@ -1,7 +1,7 @@
 //! Runs one member of the SWIM library memberlist, for comparison with GMS.
 //!
 //! It prints a line whenever its list of live members changes. It uses TCP and UDP with the default
-//! settings, `Options::lan()`.
+//! settings, `Options::lan()`. Its encryption is an optional feature, which is off.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
