@@ -35,6 +35,7 @@ pub use line::{Line, now};
 pub use machine::{Machine, Ticks, free_memory_gib, raise_descriptors, wait_until_idle};
 pub use members::{Members, Reader, read_news, seeds_among};
 pub use net::{Net, lab_obstacle};
+pub use output::two_digits;
 pub use output::{DASH, create_out, figure, print, progress_bar, table, tell, time, write_file, write_json};
 pub use stats::{Spread, median, median_interval};
 pub use system::{Burden, Peer, System, Tools, Tuning};

@@ -63,13 +63,36 @@ pub fn figure(value: Option<f64>, decimals: usize) -> String {
     value.map_or_else(|| DASH.into(), |value| format!("{value:.decimals$}"))
 }
 
-/// Formats a time with about three significant digits.
+/// Formats a number with two significant digits. A few samples support no more.
+pub fn two_digits(value: f64) -> String {
+    let value = round_to_two_digits(value);
+    let decimals = if value == 0.0 { 0.0 } else { (1.0 - value.abs().log10().floor()).max(0.0) };
+    format!("{value:.*}", decimals as usize)
+}
+
+/// Formats a time with two significant digits.
 pub fn time(seconds: f64) -> String {
-    match seconds {
-        ..0.01 => format!("{:.2} ms", seconds * 1e3),
-        ..0.1 => format!("{:.1} ms", seconds * 1e3),
-        ..1.0 => format!("{:.0} ms", seconds * 1e3),
-        ..10.0 => format!("{seconds:.2} s"),
-        _ => format!("{seconds:.1} s"),
+    // Round first, so that 0.999 s does not become 1000 ms.
+    match round_to_two_digits(seconds) {
+        seconds if seconds.abs() < 1.0 => format!("{} ms", two_digits(seconds * 1e3)),
+        seconds => format!("{} s", two_digits(seconds)),
+    }
+}
+
+fn round_to_two_digits(value: f64) -> f64 {
+    format!("{value:.1e}").parse().unwrap_or(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_have_two_significant_digits() {
+        assert_eq!(
+            [0.0, 0.000_523, 0.005_33, 0.009_99, 0.228, 0.999, 5.94, 12.6].map(time),
+            ["0 ms", "0.52 ms", "5.3 ms", "10 ms", "230 ms", "1.0 s", "5.9 s", "13 s"]
+        );
+        assert_eq!([0.1, 1584.0].map(two_digits), ["0.10", "1600"]);
     }
 }

@@ -197,8 +197,8 @@ mod tests {
         let run = Run { noticed_s: vec![(Fault::Kill, Some(0.1)), (Fault::Kill, None)], ..run(10, 1.0) };
         assert!(!run.is_sound());
         let text = text(&[run]);
-        assert!(text.starts_with("Failed runs: 1 of 1.") && text.contains("not within 30.0 s.\n"), "{text}");
-        assert!(text.contains("| 10 | GMS | 1.00 s | 2.00 s | 0, 0 |\n"), "{text}");
+        assert!(text.starts_with("Failed runs: 1 of 1.") && text.contains("not within 30 s.\n"), "{text}");
+        assert!(text.contains("| 10 | GMS | 1.0 s | 2.0 s | 0, 0 |\n"), "{text}");
         assert!(text.contains("| 10 | GMS | a kill | not in time | 1 of 2 |\n\n"), "{text}");
     }
 
@@ -224,7 +224,7 @@ mod tests {
     fn missing_warnings_are_reported_and_fail_no_run() {
         let warned = vec![Warned { unwarned: 0, all_s: Some(1.5) }];
         let mut run = Run { warned, false_warnings: 2, ..run(300, 1.0) };
-        assert_eq!(warning_row(&run).2, ["1.50 s", "0", "2"]);
+        assert_eq!(warning_row(&run).2, ["1.5 s", "0", "2"]);
         run.warned.push(Warned { unwarned: 290, all_s: None });
         assert_eq!(warning_row(&run).2, ["never", "290", "2"]);
         assert!(run.is_sound());
