@@ -1,11 +1,12 @@
 //! Runs one GMS member in a minimal program, as the other libraries in the comparison are run.
 //!
-//! It prints a line for each new view. Each transport has its own binary, so that neither includes
-//! the other's code.
+//! It prints a line for each new view, and for each early warning. Each transport has its own
+//! binary, so that neither includes the other's code.
 //!
 //! Three settings come before the common arguments: the member timeout and the heartbeat interval
 //! in milliseconds, and the number of heartbeat recipients. `-` selects a default.
 
+use std::io::Write as _;
 use std::time::Duration;
 
 use gms_core::config::{HeartbeatRecipients, TimingOverrides};
@@ -37,12 +38,19 @@ pub async fn run<T: Transport>(bind: impl AsyncFn(&str) -> anyhow::Result<T>) ->
     let Arguments { me, seeds, .. } = Arguments::of(words)?;
     let builder = Gms::builder(CLUSTER).name(me.to_string()).timing(timing);
     let builder = builder.join(seeds.iter().map(ToString::to_string));
-    let (_gms, mut events) = builder.start(bind(&me.to_string()).await?).await?;
+    let (_gms, events) = builder.start(bind(&me.to_string()).await?).await?;
+    // Following the member list instead would make this member poll its peers.
+    let mut events = gms_core::internal::peek_quiet_events(events);
     while let Some(event) = events.next().await {
         let view = match event {
             Event::ViewInstalled(change) => Some(change.view.clone()),
             Event::Joined { view } | Event::Rejoined { view } => Some(view),
             Event::Excluded { .. } => None,
+            Event::Quiet { member } => {
+                let warning = serde_json::json!({ "at": now(), "quiet": member.endpoint.addr });
+                writeln!(std::io::stdout(), "{warning}")?;
+                continue;
+            }
             Event::Stopped { reason } => anyhow::bail!("{reason}"),
             _ => continue,
         };
