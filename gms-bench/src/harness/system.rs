@@ -5,17 +5,28 @@
 //!
 //! T is the member timeout of GMS: how long a member may be silent before it is checked.
 
+use std::error::Error;
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use gms_quic::certs;
 use serde::{Deserialize, Serialize};
 
-use super::{Carrier, Failure};
+use super::{CLUSTER, Carrier, Failure};
 
 /// The default T, which is left out of names in tables.
 const DEFAULT_TIMEOUT_MS: u64 = 5_000;
+
+/// Serf's key: 32 bytes in Base64. It need not be secret, because only its cost is measured.
+const SERF_KEY: &str = "Z21zLWJlbmNoIGtleSBmb3Igc2VyZidzIGFnZW50cy4=";
+
+/// The files in which a member of GMS finds its key or its certificates. The drivers know these names.
+const KEY_FILE: &str = "cluster.key";
+const TLS_FILES: [&str; 3] = ["member.pem", "member.key", "ca.pem"];
 
 /// The settings of a GMS member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -94,7 +105,7 @@ pub enum Peer {
     Chitchat,
     /// The crate `memberlist`, `Options::lan`, over UDP and TCP.
     Memberlist,
-    /// The program `serf`, profile `lan`.
+    /// The program `serf`, profile `lan`, with a key.
     Serf,
 }
 
@@ -105,6 +116,12 @@ impl Peer {
     /// Its name.
     pub fn name(self) -> &'static str {
         self.into()
+    }
+
+    /// Whether it encrypts its traffic here. foca and chitchat can't, and memberlist's driver leaves
+    /// that optional feature off.
+    pub const fn encrypts(self) -> bool {
+        matches!(self, Self::Serf)
     }
 }
 
@@ -127,6 +144,14 @@ impl System {
                 text if text.is_empty() => "gms".to_owned(),
                 text => format!("gms ({text})"),
             },
+        }
+    }
+
+    /// Whether its members get a key or certificates.
+    pub const fn encrypts(&self) -> bool {
+        match self {
+            Self::Gms(_) => true,
+            Self::Peer(peer) => peer.encrypts(),
         }
     }
 
@@ -184,7 +209,8 @@ impl Tools {
                 [driver.into()].into_iter().chain(settings).chain(driver_args).collect()
             }
             System::Gms(tuning) => {
-                let mut words: Vec<OsString> = vec![self.bench.clone().into(), "member".into()];
+                let mut words: Vec<OsString> =
+                    vec![self.bench.clone().into(), "member".into(), "--warnings".into()];
                 words.extend([me.to_string().into(), "--transport".into(), tuning.carrier.name().into()]);
                 words.push("--member-timeout".into());
                 words.push(format!("{}ms", tuning.member_timeout_ms).into());
@@ -218,10 +244,44 @@ impl Tools {
     }
 }
 
+/// Writes a new key for UDP and certificates for QUIC into the folder in which members run.
+///
+/// # Errors
+///
+/// They can't be made or written.
+pub fn write_credentials(folder: &Path) -> Result<(), Failure> {
+    let write = || -> Result<(), Box<dyn Error>> {
+        let valid = || certs::Validity::for_next(Duration::from_secs(365 * 24 * 60 * 60));
+        let ca = certs::authority(CLUSTER, valid())?;
+        let member = certs::member(&ca, CLUSTER, "member", valid())?;
+        let key = (KEY_FILE, gms_udp::Key::generate()?.to_string());
+        for (name, text) in TLS_FILES.into_iter().zip([member.cert, member.key, ca.cert]).chain([key]) {
+            // Members warn if other users can read a key.
+            let file =
+                std::fs::File::options().write(true).create_new(true).mode(0o600).open(folder.join(name));
+            file?.write_all(text.as_bytes())?;
+        }
+        Ok(())
+    };
+    write().map_err(|error| Failure::fault(format!("the members' keys can't be written: {error}")))
+}
+
+/// The flags with which `gms` uses this transport, and the files of [`write_credentials`].
+pub fn secure_flags(carrier: Carrier) -> String {
+    let [cert, key, ca] = TLS_FILES;
+    match carrier {
+        Carrier::Udp => format!("--cluster={CLUSTER} --key={KEY_FILE}"),
+        Carrier::Quic | Carrier::QuicTcp => {
+            format!("--cluster={CLUSTER} --transport=quic --tls-cert={cert} --tls-key={key} --tls-ca={ca}")
+        }
+    }
+}
+
 /// Returns the command line of a serf agent. Serf has no driver, so its log supplies its member
 /// list.
 fn serf(me: SocketAddr, name: &str, seeds: impl Iterator<Item = String>) -> Vec<OsString> {
-    let words = ["serf", "agent", "-profile", "lan", "-log-level", "info", "-node", name];
+    let words =
+        ["serf", "agent", "-profile", "lan", "-log-level", "info", "-encrypt", SERF_KEY, "-node", name];
     let mut words: Vec<OsString> = words.into_iter().map(OsString::from).collect();
     let rpc = SocketAddr::new(me.ip(), me.port() + 10_000);
     words.extend(["-bind".into(), me.to_string().into(), "-rpc-addr".into(), rpc.to_string().into()]);
