@@ -1,24 +1,26 @@
-//! Measures heartbeat throughput between one node and N peers, at three levels.
+//! Times single steps of the heartbeats between one node and N peers.
 //!
-//! - `core`: the protocol's state machine alone. A `Stage` holds one real node and fakes its peers.
-//! - `sockets`: the same node behind real sockets on loopback.
-//! - `transports`: from encoding at the sender to decoding at 1000 peers, over UDP and QUIC.
-//!   `--bench transports` has the smaller sizes.
+//! - `core`: one round in the protocol's state machine. A `Stage` holds one real node and fakes its
+//!   peers.
+//! - `sockets`: one heartbeat in one direction, for the same node behind UDP with a key.
+//! - `lockstep round of wake-ups`: one heartbeat to each peer, until all have decoded theirs. Every
+//!   peer sleeps on its own thread, so this mostly times the scheduler.
+//!
+//! None of these is a member's throughput, which `--bench transports` measures.
 //!
 //! Run it with `cargo bench -p gms-bench --bench heartbeats`. `gms-bench limits` compares such
-//! rates with the most that the machine can do.
-
-#![allow(missing_docs, reason = "criterion's macros make public functions")]
+//! steps with the most that the machine can do.
 
 mod common;
 
+use std::cell::LazyCell;
+use std::process::ExitCode;
 use std::time::Duration;
 
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use gms_bench::harness::raise_descriptors;
-use gms_bench::measurements::limits::{Rate, Receiver, Sender};
+use common::cases::Cases;
+use criterion::{AxisScale, BenchmarkId, Criterion, PlotConfiguration, SamplingMode};
+use gms_bench::measurements::limits::{FanOut, Rate, Receiver, Sender};
 use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
-use gms_bench::measurements::summary::Summary;
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
 /// How long each sample of `sockets` counts heartbeats.
@@ -39,7 +41,6 @@ fn round(stage: &mut Stage, others: &[usize], number: u64) -> usize {
 fn core(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("core");
     for members in SIZES {
-        group.throughput(Throughput::Elements(members as u64));
         let mut stage = Stage::of(members);
         let others: Vec<usize> = stage.others().collect();
         let mut number = FIRST_NUMBER;
@@ -64,9 +65,8 @@ fn time_of(rate: Rate, count: u64) -> Duration {
 }
 
 fn sockets(criterion: &mut Criterion) {
-    raise_descriptors().expect("the limit can be raised");
     let mut group = criterion.benchmark_group("sockets");
-    group.sample_size(10).throughput(Throughput::Elements(1));
+    group.sample_size(10);
     for members in SIZES {
         let mut receiver = Receiver::new(members).expect("loopback works");
         group.bench_function(BenchmarkId::new("received, decoded and recorded from", members), |bencher| {
@@ -80,9 +80,27 @@ fn sockets(criterion: &mut Criterion) {
     group.finish();
 }
 
-fn transports(criterion: &mut Criterion) {
-    common::cases::heartbeats(criterion, &[1_000], &mut Summary::default());
+fn lockstep(cases: &mut Cases) {
+    let mut group = cases.criterion.benchmark_group("lockstep round of wake-ups");
+    group.plot_config(PlotConfiguration::default().summary_scale(AxisScale::Logarithmic));
+    group.sample_size(10).sampling_mode(SamplingMode::Flat).measurement_time(Duration::from_secs(1));
+    for peers in SIZES {
+        for factory in &cases.transports {
+            // Lazy, so that a benchmark that is filtered out opens no sockets or threads.
+            let fan_out =
+                LazyCell::new(|| FanOut::over(factory.bind, peers).expect("ulimit -Hn allows 8000"));
+            group.bench_function(BenchmarkId::new(factory.name, peers), |bencher| {
+                let fan_out = &*fan_out;
+                bencher.iter(|| fan_out.round().expect("heartbeats arrive"));
+            });
+        }
+    }
 }
 
-criterion_group!(name = benches; config = common::brief(); targets = core, sockets, transports);
-criterion_main!(benches);
+fn main() -> ExitCode {
+    common::program::main(|cases| {
+        core(&mut cases.criterion);
+        sockets(&mut cases.criterion);
+        lockstep(cases);
+    })
+}

@@ -1,140 +1,159 @@
-//! The cases that run over both transports. `transports` has their usual sizes, and other files the rest.
+//! The cases that run over each transport, one transport at a time.
+//!
+//! Criterion expects to call a routine as often as it likes. But these cases need a cluster, and
+//! their faults must cover the heartbeat interval evenly. So each case takes its ten samples in one
+//! go, and then replays them to criterion.
 
-#![allow(dead_code, reason = "each benchmark program uses only some")]
-
-use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use criterion::measurement::WallTime;
-use criterion::{BenchmarkGroup, BenchmarkId, Criterion, SamplingMode, Throughput};
-use gms_bench::harness::{Carrier, Tuning, now, raise_descriptors};
-use gms_bench::measurements::detection::{time_freeze, time_kills, time_warnings};
-use gms_bench::measurements::limits::FanOut;
+use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
+use gms_bench::harness::{Factory, Failure, tell};
+use gms_bench::measurements::detection::{Recipe, time_freezes, time_kills, time_warnings};
 use gms_bench::measurements::summary::{Figure, SAMPLES, Summary};
+use gms_bench::measurements::throughput;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_gms-bench");
+use super::{lines, written_at};
+
 /// The default member timeout.
 const T: Duration = Duration::from_secs(5);
-/// The time for a warm-up or a measurement, which one iteration exceeds.
-const SHORT: Duration = Duration::from_millis(1);
-/// The time between the starts of clusters that run side by side.
-const STAGGER: Duration = Duration::from_millis(100);
+/// How long a replayed sample takes. The warm-up ends by the wall clock, so one is enough for it.
+const REPLAY: Duration = Duration::from_millis(1);
+/// Criterion warns if the measurement time has room for only one iteration in each sample.
+const ROOM: Duration = Duration::from_millis(100);
+/// How often a case may fail, as when the machine stalls, before the program gives up.
+const TRIES: usize = 3;
 
-/// As few samples as criterion allows, with one iteration in each.
-pub(crate) fn few<'a>(criterion: &'a mut Criterion, name: &str) -> BenchmarkGroup<'a, WallTime> {
-    let mut group = criterion.benchmark_group(name);
-    group.sample_size(SAMPLES).sampling_mode(SamplingMode::Flat).warm_up_time(SHORT).measurement_time(SHORT);
-    group
+/// Criterion, the transports to measure, and the results so far.
+pub(crate) struct Cases {
+    pub(crate) criterion: Criterion,
+    pub(crate) transports: Vec<Factory>,
+    /// This program, which also runs the members.
+    pub(crate) program: PathBuf,
+    pub(crate) summary: Summary,
 }
 
-/// Measures each size over each transport. `sample` returns one time, and keeps its state for the
-/// next one.
-pub(crate) fn each<S: Default>(
-    mut group: BenchmarkGroup<'_, WallTime>,
-    sizes: &[usize],
-    mut sample: impl FnMut(&mut S, Carrier, usize) -> Duration,
-) {
-    raise_descriptors().expect("the limit can be raised");
-    for &size in sizes {
-        for carrier in Carrier::ALL {
-            let mut state = S::default();
-            group.bench_function(BenchmarkId::new(carrier.name(), size), |bencher| {
-                bencher.iter_custom(|count| {
-                    // The warm-up ends by the wall clock. Stored samples take no time, so it would use them all.
-                    std::thread::sleep(SHORT);
-                    (0..count).map(|_| sample(&mut state, carrier, size)).sum()
+impl Cases {
+    /// Measures each size over each transport, as one group with one chart.
+    ///
+    /// `measure` returns [`SAMPLES`] times. With a `figure`, they also go into the table. The `name`
+    /// must be valid for a folder.
+    pub(crate) fn each(
+        &mut self,
+        name: &str,
+        figure: Option<Figure>,
+        sizes: &[usize],
+        mut measure: impl FnMut(Recipe<'_>, Factory, usize) -> Result<Vec<Duration>, Failure>,
+    ) {
+        let chart = super::output_directory().join(name).join("report/lines.svg");
+        let (before, mut results) = (written_at(&chart), Vec::new());
+        let mut group = self.criterion.benchmark_group(name);
+        group.sample_size(SAMPLES).sampling_mode(SamplingMode::Flat);
+        group.warm_up_time(REPLAY).measurement_time(ROOM);
+        for &size in sizes {
+            if figure == Some(Figure::Throughput) {
+                group.throughput(Throughput::Elements(size as u64));
+            }
+            for &factory in &self.transports {
+                let bench = env!("CARGO_BIN_EXE_gms-bench").as_ref();
+                let recipe = Recipe { bench, program: &self.program, transport: factory.name, timeout: T };
+                let (mut samples, mut calls) = (Vec::new(), 0);
+                group.bench_function(BenchmarkId::new(factory.name, size), |bencher| {
+                    // Only a case that passes the filter gets here.
+                    if samples.is_empty() {
+                        samples = retry(|| measure(recipe, factory, size));
+                    }
+                    calls += 1;
+                    bencher.iter_custom(|iterations| {
+                        std::thread::sleep(REPLAY);
+                        // Any ten calls in a row cover all samples, whatever the warm-up took.
+                        samples[calls % samples.len()].mul_f64(iterations as f64)
+                    });
                 });
+                if samples.is_empty() {
+                    continue;
+                }
+                if let Some(figure) = figure {
+                    self.summary.add(figure, size, factory.heading, &samples);
+                }
+                let mean = samples.iter().sum::<Duration>().as_secs_f64() / samples.len() as f64;
+                results.push((factory.heading, size as f64, mean));
+            }
+        }
+        group.finish();
+        // Criterion's own chart stays if this run has only one size, because it adds earlier runs.
+        if written_at(&chart) != before && results.iter().any(|(_, size, _)| *size != results[0].1) {
+            let drawn = self.redraw(&chart, name, figure == Some(Figure::Throughput), &results);
+            drawn.unwrap_or_else(|error| tell(&format!("{} can't be drawn: {error}", chart.display())));
+        }
+    }
+
+    /// Replaces a group's line charts. A result is a transport's heading, a size and mean seconds.
+    fn redraw(
+        &self,
+        chart: &Path,
+        name: &str,
+        is_throughput: bool,
+        results: &[(&str, f64, f64)],
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let lines = |value: fn(f64, f64) -> f64| {
+            let line = |factory: &Factory| {
+                let own = results.iter().filter(|(heading, ..)| *heading == factory.heading);
+                (factory.heading, own.map(|&(_, size, seconds)| (size, value(size, seconds))).collect())
+            };
+            Vec::from_iter(self.transports.iter().map(line))
+        };
+        if !is_throughput {
+            return lines::draw(chart, name, ["members", "milliseconds"], &lines(|_, seconds| seconds * 1e3));
+        }
+        let (costs, rates) = (lines(|peers, time| time / peers * 1e6), lines(|peers, time| peers / time));
+        lines::draw(chart, name, ["peers", "microseconds of CPU time for each heartbeat"], &costs)?;
+        let chart = chart.with_file_name("lines_throughput.svg");
+        lines::draw(&chart, name, ["peers", "heartbeats in a second of CPU time"], &rates)
+    }
+
+    pub(crate) fn kills(&mut self, name: &str, sizes: &[usize]) {
+        self.each(name, Some(Figure::Kill), sizes, |recipe, _, size| time_kills(recipe, size));
+    }
+
+    /// Times the warning and the removal in `small` clusters, but only the warning in `large` ones.
+    pub(crate) fn freezes(&mut self, small: &[usize], large: &[usize]) {
+        // Each freeze gives both times, so the second group reuses the freezes of the first.
+        let mut known: BTreeMap<&str, Vec<Vec<[Duration; 2]>>> = BTreeMap::new();
+        let mut measure = |stage: usize, recipe: Recipe<'_>, factory: Factory, size| {
+            let Some(index) = small.iter().position(|it| *it == size) else {
+                return time_warnings(recipe, size);
+            };
+            let freezes = known.entry(factory.name).or_default();
+            if freezes.is_empty() {
+                *freezes = time_freezes(recipe, small)?;
+            }
+            Ok(freezes[index].iter().map(|times| times[stage]).collect())
+        };
+        let all = [small, large].concat();
+        for (stage, figure, sizes) in [(0, Figure::Warning, &all[..]), (1, Figure::Freeze, small)] {
+            self.each(&figure.to_string(), Some(figure), sizes, |recipe, factory, size| {
+                measure(stage, recipe, factory, size)
             });
         }
     }
-}
 
-/// Returns the next of the `known` samples, and measures `more` when they run out.
-fn next<S: Copy>(calls: &mut usize, known: &mut Vec<S>, more: impl FnOnce() -> Vec<S>) -> S {
-    // Criterion discards the first as a warm-up. New processes gain nothing from that, so it gets it twice.
-    let index = calls.saturating_sub(1);
-    *calls += 1;
-    if index == known.len() {
-        known.extend(more());
-    }
-    known[index]
-}
-
-pub(crate) fn kills(criterion: &mut Criterion, sizes: &[usize], summary: &mut Summary) {
-    let group = few(criterion, "SIGKILL to the last survivor's view, T = 5 s");
-    each(group, sizes, |(calls, known): &mut (usize, Vec<Duration>), carrier, members| {
-        let kills = || time_kills(PROGRAM.as_ref(), Tuning::at(T).over(carrier), members);
-        let time = next(calls, known, || kills().expect("everybody notices"));
-        summary.add(Figure::Kill, members, carrier, time);
-        time
-    });
-}
-
-pub(crate) fn freezes(criterion: &mut Criterion, members: usize, summary: &mut Summary) {
-    // Each freeze gives both times, so the second group reuses the freezes of the first.
-    let mut known: BTreeMap<Carrier, Vec<[Duration; 2]>> = BTreeMap::new();
-    for (stage, goal, figure) in [(0, "warning", Figure::Warning), (1, "view", Figure::Freeze)] {
-        let group = few(criterion, &format!("SIGSTOP to the last survivor's {goal}, T = 5 s"));
-        each(group, &[members], |calls: &mut usize, carrier, members| {
-            let time = next(calls, known.entry(carrier).or_default(), || freeze_all(carrier, members))[stage];
-            summary.add(figure, members, carrier, time);
-            time
+    pub(crate) fn throughput(&mut self, sizes: &[usize]) {
+        self.each("heartbeat throughput", Some(Figure::Throughput), sizes, |recipe, factory, peers| {
+            let rates = throughput::measure(recipe, factory, peers)?;
+            // Criterion draws the number of elements on the x-axis, so an iteration has one for each peer.
+            Ok(rates.iter().map(|rate| Duration::from_secs_f64(rate.cpu_ns() * peers as f64 / 1e9)).collect())
         });
     }
 }
 
-/// Takes all samples at once, because their clusters only wait for timeouts.
-fn freeze_all(carrier: Carrier, members: usize) -> Vec<[Duration; 2]> {
-    let freeze = move || time_freeze(PROGRAM.as_ref(), Tuning::at(T).over(carrier), members);
-    let clusters = [(); SAMPLES].map(|()| {
-        std::thread::sleep(STAGGER);
-        std::thread::spawn(freeze)
-    });
-    let results = clusters.map(|cluster| cluster.join().expect("a run does not panic"));
-    results.map(|times| times.expect("everybody notices")).into()
-}
-
-/// Times only the warning, so that one large cluster gives many samples.
-pub(crate) fn warnings(criterion: &mut Criterion, members: usize, summary: &mut Summary) {
-    let measure = move |carrier| {
-        time_warnings(PROGRAM.as_ref(), Tuning::at(T).over(carrier), members).expect("all are warned")
-    };
-    // The transports' first clusters run side by side, because they mostly wait.
-    let first = LazyCell::new(|| {
-        let clusters = Carrier::ALL.map(|carrier| std::thread::spawn(move || (carrier, measure(carrier))));
-        BTreeMap::from(clusters.map(|cluster| cluster.join().expect("a run does not panic")))
-    });
-    let group = few(criterion, "a brief SIGSTOP to the last other's warning, T = 5 s");
-    each(group, &[members], |(calls, known): &mut (usize, Vec<Duration>), carrier, members| {
-        let is_first = known.is_empty();
-        let time = next(calls, known, || if is_first { first[&carrier].clone() } else { measure(carrier) });
-        summary.add(Figure::Warning, members, carrier, time);
-        time
-    });
-}
-
-pub(crate) fn heartbeats(criterion: &mut Criterion, sizes: &[usize], summary: &mut Summary) {
-    raise_descriptors().expect("the limit can be raised");
-    let mut group = criterion.benchmark_group("encoded, sent, received and decoded");
-    group.sample_size(SAMPLES).sampling_mode(SamplingMode::Flat).measurement_time(Duration::from_secs(1));
-    for &peers in sizes {
-        group.throughput(Throughput::Elements(peers as u64));
-        for carrier in Carrier::ALL {
-            // Lazy, so that a benchmark that is filtered out opens no sockets or threads.
-            let fan_out = LazyCell::new(|| FanOut::over(carrier, peers).expect("ulimit -Hn allows 8000"));
-            group.bench_function(BenchmarkId::new(carrier.name(), peers), |bencher| {
-                let fan_out = &*fan_out;
-                bencher.iter_custom(|rounds| {
-                    let begun = now();
-                    for _ in 0..rounds {
-                        fan_out.round().expect("heartbeats arrive");
-                    }
-                    let took = Duration::from_nanos(now() - begun);
-                    summary.add(Figure::Heartbeats, peers, carrier, took.div_f64(rounds as f64));
-                    took
-                });
-            });
+fn retry<T>(mut measure: impl FnMut() -> Result<T, Failure>) -> T {
+    for _ in 1..TRIES {
+        match measure() {
+            Ok(samples) => return samples,
+            Err(failure) => tell(&format!("\nThis case starts again: {failure}")),
         }
     }
+    measure().unwrap_or_else(|failure| panic!("this case failed {TRIES} times: {failure}"))
 }

@@ -5,19 +5,22 @@
 //! sentinel also kills a member that hangs.
 //!
 //! `gms-bench compare` runs this in scenarios that need the sentinel, and whenever the smaller
-//! programs in `testing/peers` are not built.
+//! programs in `testing/peers` are not built. Its key or certificate is public, so any process that
+//! reaches its port can join.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use clap::ValueEnum as _;
 use gms_core::config::{HeartbeatRecipients, TimingOverrides};
 use gms_core::view::View;
 use gms_core::{Event, Gms};
 use gms_sentinel::Pulse;
 use serde::{Deserialize, Serialize};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::{CLUSTER, Carrier, Failure, Line, now};
+use super::{CLUSTER, Carrier, Factory, Failure, Line, nanos, now};
 
 /// What a measured member reports.
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,6 +35,11 @@ pub enum News {
         /// The peer.
         quiet: SocketAddr,
     },
+    /// The answer to SIGUSR1.
+    Contacts {
+        /// When it last heard each peer that sends it heartbeats, by [`now`].
+        heard: Vec<(SocketAddr, u64)>,
+    },
 }
 
 /// The arguments of `gms-bench member`.
@@ -41,9 +49,9 @@ pub struct MemberArgs {
     me: SocketAddr,
     /// Addresses of the voting members. If omitted, this member is the only one
     seeds: Vec<SocketAddr>,
-    /// Transport to use
-    #[arg(long, value_enum)]
-    transport: Carrier,
+    /// Transport to use, such as udp or quic
+    #[arg(long)]
+    transport: String,
     #[arg(long, value_parser = crate::harness::args::duration, help = "Member timeout")]
     member_timeout: Duration,
     #[arg(long, value_parser = crate::harness::args::duration, help = "Heartbeat interval")]
@@ -54,6 +62,9 @@ pub struct MemberArgs {
     /// Also print early warnings
     #[arg(long)]
     warnings: bool,
+    /// At SIGUSR1, print when each peer was last heard
+    #[arg(long)]
+    contacts: bool,
     #[arg(long, default_value_t = 0, help = "Bytes of memory to hold")]
     ballast: usize,
     #[arg(long, value_parser = crate::harness::args::duration, help = "How long it may hang until it is killed")]
@@ -62,17 +73,23 @@ pub struct MemberArgs {
 
 /// Runs the member until it stops.
 pub fn run(args: &MemberArgs) -> Result<(), Failure> {
+    run_with(args, &Vec::from_iter(Carrier::value_variants().iter().map(|carrier| carrier.factory())))
+}
+
+/// Like [`run`], but `--transport` names one of these `transports`.
+pub fn run_with(args: &MemberArgs, transports: &[Factory]) -> Result<(), Failure> {
+    let transport = Factory::find(transports, &args.transport)?;
     let ballast = vec![1_u8; args.ballast];
     gms_sentinel::start(args.hang_timeout)
         .map_err(|error| Failure::fault(format!("a member has no sentinel: {error}")))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::fault(format!("the system gives no runtime: {error}")))?;
-    let ended = runtime.block_on(follow(args));
+    let ended = runtime.block_on(follow(args, transport));
     drop(std::hint::black_box(ballast));
     ended.map_err(|error| Failure::fault(format!("the member failed: {error}")))
 }
 
-async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
+async fn follow(args: &MemberArgs, transport: Factory) -> Result<(), Box<dyn std::error::Error>> {
     let timing = TimingOverrides {
         member_timeout: Some(args.member_timeout),
         heartbeat_interval: args.heartbeat_interval,
@@ -81,9 +98,12 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
     };
     let builder = Gms::builder(CLUSTER).name(args.me.to_string()).timing(timing);
     let seeds = args.seeds.iter().map(ToString::to_string);
-    let (gms, mut events) = args.transport.start(args.me, builder.join(seeds)).await?;
+    let (gms, mut events) = transport.start(args.me, builder.join(seeds)).await?;
     if let Some(hang_timeout) = args.hang_timeout {
         tokio::spawn(beat(gms.clone(), hang_timeout / 5));
+    }
+    if args.contacts {
+        tokio::spawn(print_contacts(gms.clone(), signal(SignalKind::user_defined1())?));
     }
     if args.warnings {
         // Following the member list instead would make this member poll its peers.
@@ -105,6 +125,18 @@ async fn follow(args: &MemberArgs) -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     Ok(())
+}
+
+/// Prints [`News::Contacts`] at each signal, until the member stops or nobody reads.
+async fn print_contacts(gms: Gms, mut requests: Signal) -> Option<()> {
+    loop {
+        requests.recv().await?;
+        let (rows, at) = (gms.status().await.ok()?.members, now());
+        let senders = rows.iter().filter(|row| !row.silent_for.is_zero());
+        let heard = senders.map(|row| (row.member.endpoint.addr, at.saturating_sub(nanos(row.silent_for))));
+        let line = serde_json::to_string(&News::Contacts { heard: heard.collect() }).ok()?;
+        writeln!(std::io::stdout(), "{line}").ok()?;
+    }
 }
 
 /// Feeds the sentinel's watchdog for as long as the member responds.

@@ -40,6 +40,8 @@ pub struct Members {
     histories: Vec<Vec<Line>>,
     /// Each early warning: the place that gave it, its subject and its time.
     warnings: Vec<(usize, SocketAddr, u64)>,
+    /// The answer to the latest call of [`Self::last_heard`], once it has come.
+    heard: Option<Vec<(SocketAddr, u64)>>,
     /// The places of the members that have ended.
     ended: Vec<usize>,
     /// The places that earlier faults have hit.
@@ -63,6 +65,7 @@ impl Members {
             hosts,
             histories: Vec::new(),
             warnings: Vec::new(),
+            heard: None,
             ended: Vec::new(),
             victims: Vec::new(),
             reports,
@@ -155,6 +158,16 @@ impl Members {
         Some(last?.map(|at| Duration::from_nanos(at - since)))
     }
 
+    /// Asks `observer` when it last heard each member, by place. It must run with `--contacts`.
+    pub fn last_heard(&mut self, observer: usize) -> Result<Vec<Option<u64>>, Failure> {
+        self.heard = None;
+        self.signal(&[observer], Signal::USR1)?;
+        self.until("a member lists its contacts", START_MAX, |it| it.heard.is_some())?;
+        let heard = self.heard.take().unwrap_or_default();
+        let of = |place| heard.iter().find(|(peer, _)| *peer == self.address(place)).map(|(_, at)| *at);
+        Ok((0..self.size()).map(of).collect())
+    }
+
     /// Fails if a member has ended.
     pub fn check_running(&mut self) -> Result<(), Failure> {
         self.ended.first().map_or(Ok(()), |place| Err(self.hosts.give_up(&format!("{} ended", name(*place)))))
@@ -211,6 +224,7 @@ impl Members {
             match self.inbox.recv_timeout(TICK.min(Duration::from_nanos(left))) {
                 Ok((place, Some(News::List(line)))) => self.histories[place].push(line),
                 Ok((place, Some(News::Warning { at, quiet }))) => self.warnings.push((place, quiet, at)),
+                Ok((_, Some(News::Contacts { heard }))) => self.heard = Some(heard),
                 Ok((place, None)) => self.ended.push(place),
                 Err(_) if self.ended.len() < self.size() => {}
                 Err(_) => {

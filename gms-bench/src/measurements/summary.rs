@@ -1,4 +1,4 @@
-//! The table that ends `cargo bench -p gms-bench`, with UDP beside QUIC.
+//! The table that ends `cargo bench -p gms-bench`, with a column for each transport.
 //!
 //! The benchmarks hand it the samples that they give to criterion. Criterion's own files would also
 //! hold the results of earlier runs.
@@ -6,72 +6,95 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::harness::{Carrier, DASH, Spread};
+use crate::harness::{DASH, Spread, time, two_digits};
 
 /// The number of samples of each case, which is the fewest that criterion allows.
 pub const SAMPLES: usize = 10;
-/// The line above the table.
-pub const INTRODUCTION: &str = "Medians and ranges, on loopback with default settings.";
+/// The text above the table.
+pub const INTRODUCTION: &str = "\
+Medians and ranges of ten samples, on loopback with default settings. UDP has a key, and QUIC has
+certificates. Each transport runs alone.";
+/// The text below a table that shows throughput.
+const THROUGHPUT: &str = "\
+Throughput is what one member receives, records and answers in a second of its own CPU time, with
+that many peers.";
 
 /// What a row shows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::Display)]
 #[non_exhaustive]
 pub enum Figure {
     /// From SIGKILL until all survivors have removed the member.
-    #[strum(to_string = "kill to removal, ms")]
+    #[strum(to_string = "kill to removal")]
     Kill,
     /// From SIGSTOP until all survivors have warned of the member.
-    #[strum(to_string = "freeze to warning, ms")]
+    #[strum(to_string = "freeze to warning")]
     Warning,
     /// From SIGSTOP until all survivors have removed the member.
-    #[strum(to_string = "freeze to removal, ms")]
+    #[strum(to_string = "freeze to removal")]
     Freeze,
-    /// A sample is the time for one heartbeat to each member.
-    #[strum(to_string = "heartbeats a second")]
-    Heartbeats,
+    /// A sample is a member's CPU time for as many heartbeats as it has peers.
+    #[strum(to_string = "throughput, heartbeats a second")]
+    Throughput,
 }
 
 /// The samples of each figure, size and transport.
 #[derive(Debug, Default)]
-pub struct Summary(BTreeMap<(Figure, usize), BTreeMap<Carrier, Vec<Duration>>>);
+pub struct Summary {
+    /// The transports' headings, in the order of their first samples.
+    columns: Vec<&'static str>,
+    rows: BTreeMap<(Figure, usize), BTreeMap<&'static str, Vec<Duration>>>,
+}
 
 impl Summary {
-    /// Adds a sample.
-    pub fn add(&mut self, figure: Figure, members: usize, carrier: Carrier, time: Duration) {
-        self.0.entry((figure, members)).or_default().entry(carrier).or_default().push(time);
+    /// Sets the samples of one cell. `column` is the transport's heading.
+    pub fn add(&mut self, figure: Figure, members: usize, column: &'static str, samples: &[Duration]) {
+        if !self.columns.contains(&column) {
+            self.columns.push(column);
+        }
+        self.rows.entry((figure, members)).or_default().insert(column, samples.into());
     }
 
     /// The table in Markdown, aligned for a terminal. It is empty if no case ran.
     pub fn text(&self) -> String {
-        if self.0.is_empty() {
+        if self.rows.is_empty() {
             return String::new();
         }
-        let mut rows = vec![["", "members", "UDP", "QUIC"].map(String::from)];
-        for (&(figure, members), samples) in &self.0 {
-            let cell = |carrier| cell(figure, members, samples.get(&carrier)?);
-            let [udp, quic] = Carrier::ALL.map(|carrier| cell(carrier).unwrap_or_else(|| DASH.into()));
-            rows.push([figure.to_string(), members.to_string(), udp, quic]);
+        let mut rows =
+            vec![Vec::from_iter(["", "members"].iter().chain(&self.columns).map(|it| (*it).to_owned()))];
+        for (&(figure, members), samples) in &self.rows {
+            let cell = |column| cell(figure, members, samples.get(column)?);
+            let cells = self.columns.iter().map(|column| cell(column).unwrap_or_else(|| DASH.into()));
+            rows.push([figure.to_string(), members.to_string()].into_iter().chain(cells).collect());
         }
-        let widths =
-            [0, 1, 2, 3].map(|at| rows.iter().map(|row| row[at].chars().count()).fold(0, usize::max));
-        rows.insert(1, widths.map(|width| "-".repeat(width)));
-        let line = |row: &[String; 4]| {
-            row.iter().zip(widths).map(|(cell, width)| format!("| {cell:width$} ")).collect::<String>()
+        let width = |at: usize| rows.iter().map(|row| row[at].chars().count()).fold(0, usize::max);
+        let widths = Vec::from_iter((0..rows[0].len()).map(width));
+        rows.insert(1, widths.iter().map(|width| "-".repeat(*width)).collect());
+        let line = |row: &Vec<String>| {
+            row.iter().zip(&widths).map(|(cell, &width)| format!("| {cell:width$} ")).collect::<String>()
                 + "|\n"
         };
-        format!("{INTRODUCTION}\n\n{}", rows.iter().map(line).collect::<String>())
+        let has_throughput = self.rows.keys().any(|(figure, _)| *figure == Figure::Throughput);
+        let note = if has_throughput { format!("\n{THROUGHPUT}\n") } else { String::new() };
+        format!("{INTRODUCTION}\n\n{}{note}", rows.iter().map(line).collect::<String>())
     }
 }
 
-fn cell(figure: Figure, members: usize, times: &[Duration]) -> Option<String> {
-    let value = |time: &Duration| match figure {
-        Figure::Heartbeats => members as f64 / time.as_secs_f64(),
-        _ => time.as_secs_f64() * 1e3,
+fn cell(figure: Figure, members: usize, samples: &[Duration]) -> Option<String> {
+    let seconds = samples.iter().map(Duration::as_secs_f64);
+    let (spread, text): (_, fn(f64) -> String) = match figure {
+        Figure::Throughput => (Spread::of(seconds.map(|seconds| members as f64 / seconds))?, rate),
+        _ => (Spread::of(seconds)?, time),
     };
-    // The earlier samples are criterion's warm-up.
-    let Spread { median, min, max, .. } = Spread::of(times.iter().rev().take(SAMPLES).map(value))?;
-    let decimals = usize::from(median < 100.0);
-    Some(format!("{median:.decimals$} ({min:.decimals$} to {max:.decimals$})"))
+    Some(format!("{} ({} to {})", text(spread.median), text(spread.min), text(spread.max)))
+}
+
+/// Formats a rate with two significant digits, and sets off the thousands of a long one.
+fn rate(per_second: f64) -> String {
+    let mut text = two_digits(per_second);
+    if per_second >= 1000.0 && text.len() > 4 {
+        (1..text.len()).rev().skip(2).step_by(3).for_each(|at| text.insert(at, ' '));
+    }
+    text
 }
 
 #[cfg(test)]
@@ -79,19 +102,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_leaves_out_the_warm_up() {
+    fn each_measured_transport_gets_a_column() {
         let mut summary = Summary::default();
         assert_eq!(summary.text(), "");
-        summary.add(Figure::Heartbeats, 100, Carrier::Quic, Duration::from_millis(200));
-        for ms in [900].into_iter().chain(1..=10) {
-            summary.add(Figure::Kill, 10, Carrier::Udp, Duration::from_millis(ms));
-        }
+        summary.add(Figure::Throughput, 100, "UDP", &[Duration::from_millis(200)]);
+        summary.add(Figure::Kill, 10, "TCP", &[5331, 1000, 12_600].map(Duration::from_micros));
         let table = "
-|                     | members | UDP               | QUIC             |
-| ------------------- | ------- | ----------------- | ---------------- |
-| kill to removal, ms | 10      | 5.5 (1.0 to 10.0) | –                |
-| heartbeats a second | 100     | –                 | 500 (500 to 500) |
+|                                 | members | UDP              | TCP                      |
+| ------------------------------- | ------- | ---------------- | ------------------------ |
+| kill to removal                 | 10      | –                | 5.3 ms (1.0 ms to 13 ms) |
+| throughput, heartbeats a second | 100     | 500 (500 to 500) | –                        |
 ";
-        assert_eq!(summary.text(), format!("{INTRODUCTION}\n{table}"));
+        assert_eq!(summary.text(), format!("{INTRODUCTION}\n{table}\n{THROUGHPUT}\n"));
+    }
+
+    #[test]
+    fn rates_have_two_significant_digits() {
+        let rates = [4913.0, 9990.0, 477_342.0, 1_250_001.0].map(rate);
+        assert_eq!(rates, ["4900", "10 000", "480 000", "1 300 000"]);
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use gms_core::{EventStream, Gms};
 use tokio::runtime::Runtime;
 
-use crate::harness::{CLUSTER, Carrier, Failure, now};
+use crate::harness::{CLUSTER, Factory, Failure, now};
 
 /// How long to wait for a view.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ pub struct Together {
     runtime: Runtime,
     members: Vec<(Gms, EventStream)>,
     seed: String,
-    carrier: Carrier,
+    transport: Factory,
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {
@@ -30,16 +30,16 @@ fn failed(error: impl std::fmt::Display) -> Failure {
 }
 
 impl Together {
-    /// Starts `size` members over the transport `carrier`, and waits until each sees all.
+    /// Starts `size` members over `transport`, and waits until each sees all.
     ///
     /// # Errors
     ///
     /// A member fails to start or to join.
-    pub fn start(size: usize, carrier: Carrier) -> Result<Self, Failure> {
+    pub fn start(size: usize, transport: Factory) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let founder = runtime.block_on(start(None, carrier))?;
+        let founder = runtime.block_on(start(None, transport))?;
         let seed = founder.0.me().endpoint.addr.to_string();
-        let mut together = Self { runtime, members: vec![founder], seed, carrier };
+        let mut together = Self { runtime, members: vec![founder], seed, transport };
         together.join(size.saturating_sub(1))?;
         Ok(together)
     }
@@ -51,10 +51,10 @@ impl Together {
     /// A member fails to start or to join.
     pub fn join(&mut self, joiners: usize) -> Result<Duration, Failure> {
         let begun = now();
-        let Self { runtime, members, seed, carrier } = self;
+        let Self { runtime, members, seed, transport } = self;
         runtime.block_on(async {
             for _ in 0..joiners {
-                members.push(start(Some(seed), *carrier).await?);
+                members.push(start(Some(seed), *transport).await?);
             }
             Ok::<_, Failure>(())
         })?;
@@ -97,19 +97,20 @@ impl Drop for Together {
     }
 }
 
-async fn start(seed: Option<&String>, carrier: Carrier) -> Result<(Gms, EventStream), Failure> {
+async fn start(seed: Option<&String>, transport: Factory) -> Result<(Gms, EventStream), Failure> {
     let builder = Gms::builder(CLUSTER).join(seed);
-    carrier.start(SocketAddr::from(([127, 0, 0, 1], 0)), builder).await.map_err(failed)
+    transport.start(SocketAddr::from(([127, 0, 0, 1], 0)), builder).await.map_err(failed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::harness::Carrier;
 
     #[test]
     fn members_in_one_process_join_and_leave() {
         for carrier in Carrier::ALL {
-            let mut together = Together::start(2, carrier).unwrap();
+            let mut together = Together::start(2, carrier.factory()).unwrap();
             assert!(together.join(1).unwrap() < PATIENCE);
             assert!(together.leave().unwrap() < PATIENCE);
         }

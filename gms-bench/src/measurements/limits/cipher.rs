@@ -1,4 +1,4 @@
-//! A minimal version of GMS's UDP encryption, as the baseline for throughput with a cluster key.
+//! A minimal version of GMS's UDP encryption, as the baseline for rates with a cluster key.
 //!
 //! It does only the unavoidable work: AES-256-GCM with a key for each peer, without look-ups or
 //! replay checks. Each key is derived from the shared secret and two *salts*, 8-byte values that

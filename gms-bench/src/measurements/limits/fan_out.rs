@@ -1,11 +1,15 @@
-//! Measures heartbeat throughput from one sender to many peers, from encoding to decoding. The
-//! baseline for GMS's QUIC transport is quinn, the library that it is built on.
+//! Times rounds of heartbeats in lockstep, from one sender to many sleeping peers. The baseline for
+//! GMS's QUIC transport is quinn, the library that it is built on.
 //!
 //! A round has one heartbeat for each peer, and the next round starts when all have arrived. So no
 //! buffer overflows, and QUIC can't put two heartbeats into one packet. Every endpoint has its own
 //! thread, both with a transport of GMS and with plain quinn.
+//!
+//! Most of a round is the time to wake those threads, and the peers' work counts too. So this does
+//! not show what a member can sustain. The module `throughput` measures that.
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +21,6 @@ use gms_core::protocol::message::Datagram;
 use gms_core::transport::{Incoming, Outgoing, Transport};
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp};
 use gms_quic::QuicTransport;
-use gms_udp::UdpTransport;
 use quinn::{ClientConfig, Connection, Endpoint, EndpointConfig, ServerConfig, TokioRuntime};
 use rustls::RootCertStore;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -29,7 +32,7 @@ use tokio::time::timeout;
 use super::codec::{encoded, sample};
 use super::failed;
 use super::report::Rate;
-use crate::harness::{CLUSTER, Carrier, Failure, nanos, now, process_cpu};
+use crate::harness::{Binding, CLUSTER, Failure, nanos, now, process_cpu};
 
 /// How many peers to connect at once. A thousand concurrent handshakes could time out.
 const DIALS_AT_ONCE: usize = 50;
@@ -57,15 +60,16 @@ enum Ends {
 }
 
 impl FanOut {
-    /// Connects transports of GMS. Each peer takes about six descriptors.
+    /// Connects transports of GMS, which `bind` opens. Each peer takes about six descriptors.
     ///
     /// # Errors
     ///
     /// Sockets, threads or handshakes fail.
-    pub fn over(carrier: Carrier, peers: usize) -> Result<Self, Failure> {
+    pub fn over(bind: fn(SocketAddr) -> Binding, peers: usize) -> Result<Self, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let arrived = Arc::new(Semaphore::new(0));
-        let open = || runtime.block_on(transport(carrier)).map_err(failed);
+        let any_port = LOOPBACK.parse().map_err(failed)?;
+        let open = || runtime.block_on(bind(any_port)).map(Arc::<dyn Transport>::from).map_err(failed);
         let open_peer = |_| open().inspect(|peer| drop(runtime.spawn(read(peer.clone(), arrived.clone()))));
         let ends = Ends::Gms { sender: open()?, peers: (0..peers).map(open_peer).collect::<Result<_, _>>()? };
         let fan_out = Self { ends, peers, heartbeat: sample(), arrived, runtime };
@@ -160,12 +164,11 @@ impl Drop for FanOut {
     }
 }
 
-async fn transport(carrier: Carrier) -> Result<Arc<dyn Transport>, Box<dyn Error>> {
-    if carrier == Carrier::Udp {
-        return Ok(Arc::new(UdpTransport::bind(LOOPBACK).await?));
-    }
+/// Opens QUIC for the comparison with plain quinn. Neither follows certificate files.
+pub(super) fn bind_quic(addr: SocketAddr) -> Binding {
     // The long timeout keeps its connections open while something else is measured.
-    Ok(Arc::new(QuicTransport::builder(CLUSTER).member_timeout(MEMBER_TIMEOUT_MAX).bind(LOOPBACK).await?))
+    let builder = QuicTransport::builder(CLUSTER).member_timeout(MEMBER_TIMEOUT_MAX);
+    Box::pin(async move { Ok(Box::new(builder.bind_addr(addr).await?) as _) })
 }
 
 async fn read(peer: Arc<dyn Transport>, arrived: Arc<Semaphore>) {
@@ -198,10 +201,11 @@ async fn read_bare(peer: Endpoint, arrived: Arc<Semaphore>) -> Option<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::harness::Carrier;
 
     #[test]
     fn quinn_and_both_transports_carry_heartbeats() {
-        let transports = Carrier::ALL.map(|carrier| FanOut::over(carrier, 8).unwrap());
+        let transports = [Carrier::Udp.factory().bind, bind_quic].map(|bind| FanOut::over(bind, 8).unwrap());
         for fan_out in transports.into_iter().chain([FanOut::bare(8).unwrap()]) {
             let rate = fan_out.rate(Duration::from_millis(50)).unwrap();
             assert!(rate.datagrams > 0 && rate.cpu_seconds > 0.0, "{rate:?}");

@@ -1,4 +1,7 @@
-//! `gms-bench limits`: compares GMS's heartbeat throughput with the most that the machine can do.
+//! `gms-bench limits`: compares single steps of a heartbeat with the most that the machine can do.
+//!
+//! Over UDP it only receives, or only sends. Over QUIC it sends rounds in lockstep. None of these
+//! rates is a member's throughput, which the module `throughput` measures.
 //!
 //! A machine's speed drifts, so measurements come in back-to-back *pairs*, and ratios are computed
 //! within each pair. One half runs GMS. The other is the baseline: a *bare* loop with one system
@@ -22,8 +25,7 @@ use gms_core::config::MEMBERS_MAX;
 
 use crate::harness::args::measured;
 use crate::harness::{
-    Carrier, Failure, Interrupt, Machine, create_out, print, progress_bar, raise_descriptors, write_file,
-    write_json,
+    Failure, Interrupt, Machine, create_out, print, progress_bar, raise_descriptors, write_file, write_json,
 };
 use report::LimitsReport;
 
@@ -43,7 +45,7 @@ pub(crate) enum Way {
     Received,
     /// Encoded and sent
     Sent,
-    /// Encoded, sent over QUIC, received and decoded
+    /// Sent over QUIC in lockstep rounds, each of which wakes all peers
     Quic,
 }
 
@@ -129,7 +131,7 @@ fn measure(args: &LimitsArgs, report: &mut LimitsReport) -> Result<(), Failure> 
     }
     if wants(Way::Quic) {
         report.quic_peers = peers.min(MEMBERS_MAX).min((allowed - needed) / QUIC_DESCRIPTORS).max(2);
-        let own = FanOut::over(Carrier::Quic, report.quic_peers)?;
+        let own = FanOut::over(fan_out::bind_quic, report.quic_peers)?;
         let bare = FanOut::bare(report.quic_peers).map_err(failed)?;
         for bare_first in orders("QUIC") {
             interrupt.check()?;

@@ -1,4 +1,4 @@
-//! Measures how many heartbeats a second one socket can receive from many senders.
+//! Measures how fast one socket can receive heartbeats from many senders, without answering.
 //!
 //! Three readers get the same load. `bare` discards datagrams one by one, and `batched` reads many
 //! in each system call. `through_a_member` runs GMS's transport, decoder and state machine.
@@ -54,7 +54,7 @@ fn reader() -> Result<(UdpSocket, SocketAddr), Failure> {
 }
 
 impl Receiver {
-    /// Opens a socket for each of the `senders`.
+    /// Opens a socket for each of the `senders`. Their heartbeats are encrypted.
     ///
     /// # Errors
     ///
@@ -62,7 +62,7 @@ impl Receiver {
     pub fn new(senders: usize) -> Result<Self, Failure> {
         let (sockets, addresses) = (0..senders).map(|_| load::socket()).collect::<Result<_, _>>()?;
         let granted = socket2::SockRef::from(&reader()?.0).recv_buffer_size().map_err(failed)?;
-        Ok(Self { senders: Arc::new(sockets), addresses, window: load::window(granted), has_key: false })
+        Ok(Self { senders: Arc::new(sockets), addresses, window: load::window(granted), has_key: true })
     }
 
     /// The most heartbeats in flight. It is chosen to fit the receive buffer that the kernel

@@ -1,6 +1,6 @@
 //! The results of `gms-bench limits`, and their Markdown tables.
 //!
-//! Heartbeat throughput is measured in back-to-back *pairs*: GMS, and a *bare* socket loop without
+//! Rates are measured in back-to-back *pairs*: GMS, and a *bare* socket loop without
 //! protocol logic. The tables give GMS's rate as a share of the loop's. Shares are computed within
 //! each pair, because a machine's speed drifts.
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::harness::{DASH, Spread, figure, median, median_interval, table};
 
-/// The result of one throughput measurement.
+/// The result of one measurement.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize)]
 pub struct Rate {
     /// The number of datagrams handled.
@@ -20,7 +20,7 @@ pub struct Rate {
 }
 
 impl Rate {
-    pub(super) fn of_nanos(datagrams: u64, time: u64, cpu: u64) -> Self {
+    pub(crate) fn of_nanos(datagrams: u64, time: u64, cpu: u64) -> Self {
         Self { datagrams, seconds: time as f64 / 1e9, cpu_seconds: cpu as f64 / 1e9 }
     }
 
@@ -88,9 +88,11 @@ impl LimitsReport {
             row("received with a key", &self.received_with_key, &batched.received_with_key),
             row("sent with a key", &self.sent_with_key, &batched.sent_with_key),
         ];
-        let quic = [row("encoded, sent, received and decoded", &self.quic, &[])];
+        let quic = [row("in lockstep rounds that wake all peers", &self.quic, &[])];
         let mut text =
             format!("Medians of paired runs. Failed pairs: {failed} of {}.\n", self.pairs() + failed);
+        text += "\nEach row compares one step with its baseline. For the throughput of a member over each transport, run\n\
+                 `cargo bench -p gms-bench --bench transports`.\n";
         text += &section(&format!("UDP, {} peers", self.peers), "the bare loop", &udp);
         text += &section(&format!("QUIC, {} peers", self.quic_peers), "plain quinn", &quic);
         if let Some(Spread { min, median, max, .. }) = Spread::of(self.codec_ns.iter().copied()) {
@@ -110,7 +112,7 @@ fn section(title: &str, bare: &str, rows: &[Option<[String; 7]>]) -> String {
     }
     let (share, cpu) = (format!("share of {bare} (range)"), format!("CPU each, GMS / {bare}"));
     let head = [
-        "heartbeats a second",
+        "datagrams a second, one way",
         "GMS",
         bare,
         "the batched loop",
@@ -158,11 +160,12 @@ mod tests {
             ..LimitsReport::default()
         };
         let lines = [
-            "Failed pairs: 1 of 6.\n\n## UDP, 3 peers\n",
+            "Failed pairs: 1 of 6.\n",
+            "transports`.\n\n## UDP, 3 peers\n",
             "| received, decoded and recorded | 250 | 500 | 1000 | 50 % (50 to 70) | 40 % (25 to 50) | 2000000 / 1000000 ns |",
             "| encoded and sent | 45 | 50 | – | 90 % (90 to 90) | – | 11111111 / 10000000 ns |\n\n## QUIC, 2 peers\n",
-            "| heartbeats a second | GMS | plain quinn | share of plain quinn (range) | CPU each, GMS / plain quinn |",
-            "| encoded, sent, received and decoded | 90 | 100 | 90 % (90 to 90) | 5555556 / 5000000 ns |",
+            "| datagrams a second, one way | GMS | plain quinn | share of plain quinn (range) | CPU each, GMS / plain quinn |",
+            "| in lockstep rounds that wake all peers | 90 | 100 | 90 % (90 to 90) | 5555556 / 5000000 ns |",
             "has 49 bytes before encryption. Encoding and decoding it takes 120 ns (100 to 160).",
         ];
         let text = report.markdown(true);

@@ -1,4 +1,4 @@
-//! Measures how many heartbeats a second one socket can send to many peers.
+//! Measures how fast one socket can send heartbeats to many peers, without receiving any.
 //!
 //! There are three senders. `bare` makes one system call for each datagram, and `batched` one for
 //! each batch. `through_a_member` runs GMS's state machine (the *node*), encoder and transport.
@@ -40,7 +40,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Opens a socket for each of the `receivers`.
+    /// Opens a socket for each of the `receivers`. Their heartbeats are encrypted.
     ///
     /// # Errors
     ///
@@ -54,7 +54,7 @@ impl Sender {
         let mut members = addresses.clone();
         members.insert(ME, SocketAddr::from(([127, 0, 0, 1], 1)));
         let stage = Stage::new(members, Timestamp::from_millis(1000));
-        Ok(Self { _receivers: sockets, addresses, stage, rounds: 0, has_key: false })
+        Ok(Self { _receivers: sockets, addresses, stage, rounds: 0, has_key: true })
     }
 
     /// Measures a loop that sends the same heartbeat to all peers repeatedly.
