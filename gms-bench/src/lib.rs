@@ -15,13 +15,15 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 
 use crate::harness::{Failure, member, tell};
-use crate::measurements::{limits, scale};
+use crate::measurements::{limits, scale, transports};
 
 /// Measurements of GMS.
 // The hidden commands are helper processes that the others start.
 #[derive(Debug, Parser)]
 #[command(name = "gms-bench", version, max_term_width = 100)]
 pub enum Command {
+    /// Compare UDP and QUIC on a network with your delay and loss
+    Transports(transports::TransportsArgs),
     /// Measure how large clusters form, what they cost, and how fast they detect failures
     Scale(scale::ScaleArgs),
     /// Run one member, for `scale`
@@ -45,6 +47,7 @@ impl Command {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
         match self {
+            Self::Transports(args) => transports::command(&args),
             Self::Scale(args) => scale::command(&args),
             Self::CrowdMember(args) => scale::member::run(&args),
             Self::Limits(args) => limits::command(&args),

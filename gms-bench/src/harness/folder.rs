@@ -148,10 +148,18 @@ impl Tail {
     }
 
     /// Hands each new, complete line to `take`.
-    pub fn read(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+    pub fn read(&mut self, take: impl FnMut(&str)) -> io::Result<()> {
+        self.read_while(|| true, take).map(drop)
+    }
+
+    /// Like `read`, but asks `goes_on` before each line. Returns false if that made it stop.
+    pub fn read_while(&mut self, goes_on: impl Fn() -> bool, mut take: impl FnMut(&str)) -> io::Result<bool> {
         // Stop at the current length, or fast writers could keep this loop going for ever.
         let mut left = self.file.get_ref().metadata()?.len().saturating_sub(self.file.stream_position()?);
         while left > 0 {
+            if !goes_on() {
+                return Ok(false);
+            }
             left = left.saturating_sub(self.file.read_line(&mut self.begun)? as u64);
             if !self.begun.ends_with('\n') {
                 break;
@@ -159,6 +167,25 @@ impl Tail {
             take(&self.begun);
             self.begun.clear();
         }
-        Ok(())
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    #[test]
+    fn reading_stops_on_request_and_loses_nothing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a\nb\nc").unwrap();
+        let (mut tail, read) = (Tail::new(file.reopen().unwrap()), RefCell::new(String::new()));
+        let take = |line: &str| read.borrow_mut().push_str(line);
+        assert!(!tail.read_while(|| read.borrow().is_empty(), take).unwrap());
+        assert_eq!(*read.borrow(), "a\n");
+        assert!(tail.read_while(|| true, take).unwrap());
+        assert_eq!(*read.borrow(), "a\nb\n");
     }
 }

@@ -4,6 +4,7 @@
 //! outlives the benchmark. A *place* is the index of a host, from 0.
 
 pub mod args;
+mod capacity;
 pub mod chart;
 mod cost;
 pub mod drivers;
@@ -17,6 +18,7 @@ pub mod member;
 mod members;
 mod net;
 mod output;
+pub mod routed;
 mod stats;
 mod system;
 mod tethered;
@@ -25,6 +27,7 @@ mod transport;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use capacity::Capacity;
 pub use cost::{Used, process_cpu, thread_cpu};
 pub use drivers::{default_gms, gms_or_default};
 pub use failure::Failure;
@@ -38,9 +41,9 @@ pub use net::{Net, lab_obstacle};
 pub use output::two_digits;
 pub use output::{DASH, create_out, figure, print, progress_bar, table, tell, time, write_file, write_json};
 pub use stats::{Spread, median, median_interval};
-pub use system::{Burden, Peer, System, Tools, Tuning};
+pub use system::{Burden, Peer, System, Tools, Tuning, secure_flags, write_credentials};
 pub use tethered::{Running, become_program};
-pub use transport::{CLUSTER, Carrier};
+pub use transport::{Binding, CLUSTER, Carrier, Factory};
 
 /// The file name of the program under test.
 pub const GMS: &str = "gms";

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use gms_lab::{Lab, Network};
 
 use super::Failure;
+use super::routed::Routed;
 
 /// The members' port in namespaces, and the lowest one on loopback.
 const PORT: u16 = 7946;
@@ -31,6 +32,8 @@ pub fn lab_obstacle(loopback: bool) -> Option<String> {
 pub enum Net {
     /// Each member has its own network namespace.
     Lab(Lab),
+    /// The same, with delay and loss between them.
+    Routed(Routed),
     /// Each member has its own loopback address.
     Loopback {
         /// The port of every member.
@@ -58,6 +61,7 @@ impl Net {
     pub fn address(&self, place: usize) -> SocketAddr {
         match self {
             Self::Lab(lab) => SocketAddr::new(lab.listed_addr(place + 1).ip(), PORT),
+            Self::Routed(_) => SocketAddr::new(Routed::ip(place), PORT),
             Self::Loopback { port } => {
                 // The subnet 127.x.y.0/24 comes from the process id, so concurrent runs rarely
                 // collide.
@@ -73,6 +77,9 @@ impl Net {
 
     /// Wraps the command line `words` so that it runs on the host at `place`.
     pub fn words_at(&self, place: usize, words: Vec<OsString>) -> Vec<OsString> {
+        if let Self::Routed(routed) = self {
+            return [routed.entry(place), words].concat();
+        }
         let (Self::Lab(lab), Some(program)) = (self, words.first()) else { return words };
         let command = lab.command_on(place + 1, Path::new(program));
         let before = std::iter::once(command.get_program()).chain(command.get_args());
@@ -83,7 +90,15 @@ impl Net {
     pub fn lab(&mut self) -> Result<&mut Lab, Failure> {
         match self {
             Self::Lab(lab) => Ok(lab),
-            Self::Loopback { .. } => Err(Failure::fault("this scenario needs network namespaces, thus root")),
+            _ => Err(Failure::fault("this scenario needs network namespaces, thus root")),
+        }
+    }
+
+    /// Returns the network with delay and loss, or an error if this is another.
+    pub fn routed(&mut self) -> Result<&mut Routed, Failure> {
+        match self {
+            Self::Routed(routed) => Ok(routed),
+            _ => Err(Failure::fault("this scenario needs a network with a router")),
         }
     }
 }

@@ -1,8 +1,13 @@
-//! Runs a *crowd* for `gms-bench scale`: up to a thousand member processes on a few hosts.
+//! Runs a *crowd* for `gms-bench scale` and `transports`: up to a thousand member processes.
 //!
 //! At each membership change, a member reports a *tally*: how many members it sees, and which it
 //! has just removed. Members append their reports to files, which this module polls. A pipe would
 //! wake a reader at each death, and that would take CPU time from the members.
+//!
+//! A crowd can overload the machine, and then this process gets a thousandth of it. It can't take a
+//! higher priority without root, nor lower the members' without changing what is measured. So it
+//! checks its deadline and Ctrl-C after each small step: one start, or one line of a report. And
+//! the members share a process group, so that a single system call ends them all.
 //!
 //! A *place* is a member's index, from 0. The *coordinator* is the cluster's leader.
 
@@ -12,21 +17,25 @@ use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rustix::process::{Pid, Signal, getpriority_process, kill_process, setpriority_process};
+use rustix::process::{
+    Pid, Signal, getpriority_process, kill_process, kill_process_group, setpriority_process,
+};
 
+use super::Contender;
 use super::events::Follower;
 use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
-use super::{Contender, Setup};
 use crate::harness::{
-    self, Burden, CLUSTER, Failure, GMS, Hosts, Peer, Running, System, Tail, Used, nanos, now, tell,
+    Burden, CLUSTER, Failure, GMS, Hosts, Net, Peer, Running, System, Tail, Tools, Used, nanos, now, tell,
 };
 
 /// The number of seeds (voters), which are the first members. Each has its own host, so that the
 /// host's interface counts only its traffic.
-pub(super) const SEEDS: usize = 3;
+pub(crate) const SEEDS: usize = 3;
 /// The place of the only non-voter with its own host. Its traffic can be counted, and cut off
 /// alone.
 pub(super) const LONER: usize = SEEDS;
@@ -34,35 +43,85 @@ pub(super) const LONER: usize = SEEDS;
 const FIRST_PORT: u16 = 10_000;
 /// The same for the bare fan-out, which may share its addresses with a cluster.
 const FIRST_BARE_PORT: u16 = 12_000;
+/// The file to which all members but `gms run` append their tallies.
+const TALLY_FILE: &str = "tallies";
 /// How often to read the tallies. Rarely is enough: they have timestamps, and reading costs CPU
 /// time.
 const TICK: Duration = Duration::from_millis(250);
+/// The time for starting each process, on top of the patience. Two cores take 20 ms among 1000.
+const START_PER_MEMBER: Duration = Duration::from_millis(30);
+/// How long past a deadline reports are still read, because they may tell of the time before it.
+const READ_GRACE: Duration = Duration::from_secs(2);
+
+/// What a crowd runs. Its [`Hosts`] have the program, the transport and the member timeout.
+#[derive(Debug)]
+pub(crate) struct Plan {
+    pub(super) contender: Contender,
+    /// How many members start, and make the cluster *whole*.
+    pub(super) size: usize,
+    /// How many hosts the members after [`LONER`] share. `None` gives each its own.
+    pub(super) shared_hosts: Option<usize>,
+    /// How long a wait may take.
+    pub(super) patience: Duration,
+    /// Whether `gms run` prints the evidence of each removal.
+    pub(super) has_evidence: bool,
+    /// The folder of the other systems' drivers.
+    pub(super) drivers: Option<PathBuf>,
+}
+
+impl Plan {
+    /// One `gms run` on each host.
+    pub(crate) const fn one_per_host(size: usize, patience: Duration) -> Self {
+        Self {
+            contender: Contender::Program,
+            size,
+            shared_hosts: None,
+            patience,
+            has_evidence: false,
+            drivers: None,
+        }
+    }
+}
 
 /// What one member has reported.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Seen {
+pub(crate) struct Seen {
     /// How many members it sees.
-    pub(super) size: usize,
+    pub(crate) size: usize,
     /// When it first saw all members.
-    pub(super) whole_at: Option<u64>,
+    pub(crate) whole_at: Option<u64>,
+    /// Since when it has continuously seen all members.
+    pub(crate) whole_since: Option<u64>,
     /// Since when it has continuously seen all members and been in contact with a majority of
     /// voters.
-    pub(super) sound_since: Option<u64>,
+    pub(crate) sound_since: Option<u64>,
     /// When it last removed each member, by place.
-    pub(super) removed_at: BTreeMap<usize, u64>,
+    pub(crate) removed_at: BTreeMap<usize, u64>,
     /// When it first removed each member. A later kill must not hide an earlier false removal.
-    pub(super) first_removed_at: BTreeMap<usize, u64>,
-    pub(super) coordinator: Option<usize>,
+    pub(crate) first_removed_at: BTreeMap<usize, u64>,
+    pub(crate) coordinator: Option<usize>,
     /// When it first lost contact with the majority.
-    pub(super) isolated_at: Option<u64>,
+    pub(crate) isolated_at: Option<u64>,
     /// Each early warning that it got: the quiet member's place, and the time.
-    pub(super) warnings: Vec<(usize, u64)>,
+    pub(crate) warnings: Vec<(usize, u64)>,
+}
+
+impl Seen {
+    /// When it removed `victim`, if that was at `since` or later.
+    pub(crate) fn removed(&self, victim: usize, since: u64) -> Option<u64> {
+        self.removed_at.get(&victim).copied().filter(|at| *at >= since)
+    }
+
+    /// When it was first warned of `victim`, from `since` on.
+    pub(crate) fn warned(&self, victim: usize, since: u64) -> Option<u64> {
+        Some(self.warnings.iter().find(|(of, at)| *of == victim && *at >= since)?.1)
+    }
 }
 
 /// The processes, and what they have reported. Dropping it kills them.
 #[derive(Debug)]
-pub(super) struct Crowd<'a> {
-    setup: &'a Setup,
+pub(crate) struct Crowd {
+    plan: Plan,
     // Dropped in this order: processes before their network.
     members: Vec<Running>,
     cluster: Hosts,
@@ -72,59 +131,74 @@ pub(super) struct Crowd<'a> {
     /// The wall clock when the boot clock was 0.
     booted: u64,
     first_port: u16,
-    pub(super) seen: Vec<Seen>,
+    pub(crate) seen: Vec<Seen>,
     /// When each victim was ended or cut off, by place.
-    pub(super) lost_at: BTreeMap<usize, u64>,
+    pub(crate) lost_at: BTreeMap<usize, u64>,
 }
 
-impl<'a> Crowd<'a> {
+impl Crowd {
     /// Starts all members as fast as it can, and waits for none.
-    pub(super) fn start(setup: &'a Setup, contender: Contender, size: usize) -> Result<Self, Failure> {
-        let args = &setup.args;
-        let gms = if contender == Contender::Baseline { &args.baseline } else { &args.gms };
-        let hosts = LONER + 1 + usize::from(args.hosts);
-        let hosts = harness::Setup::without_gms(hosts, args.member_timeout)?;
-        let cluster = Hosts::new(
-            harness::Setup { gms: gms.clone(), in_lab: setup.in_lab, ..hosts },
-            setup.interrupt.clone(),
-        )?;
+    pub(crate) fn start(cluster: Hosts, plan: Plan) -> Result<Self, Failure> {
         for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
             cluster.write(name, &text)?;
             fs::set_permissions(cluster.folder.path().join(name), PermissionsExt::from_mode(0o600))
                 .map_err(failed)?;
         }
+        let Plan { contender, size, patience, .. } = plan;
         let mut crowd = Self {
-            setup,
+            plan,
             members: Vec::new(),
             cluster,
             outputs: Vec::new(),
             booted: (gms_core::clock::unix_us() * 1000).saturating_sub(now()),
             first_port: if contender == Contender::Bare { FIRST_BARE_PORT } else { FIRST_PORT },
-            seen: vec![Seen::default(); size],
+            seen: Vec::new(),
             lost_at: BTreeMap::new(),
         };
-        let tallies = crowd.output("tallies", None).map_err(failed)?;
+        crowd.output(TALLY_FILE, None).map_err(failed)?;
+        let deadline = now() + nanos(patience + START_PER_MEMBER.mul_f64(size as f64));
         for place in 0..size {
-            setup.interrupt.check()?;
-            let name = crowd.name(place);
-            let out = if contender.is_program() {
-                // `gms run` needs its own file, because it may write a long line in several parts.
-                crowd.output(&format!("{name}.events"), Some(Follower::default()))
-            } else {
-                tallies.try_clone()
-            };
-            let (out, words) = (out.map_err(failed)?, crowd.words(contender, place)?);
-            let member = crowd.cluster.spawn_reporter(crowd.host(place), words, &name, |command| {
-                // Use variables, because older builds would reject the flags.
-                command
-                    .env(TALLIES, "1")
-                    .env("GMS_WITH_QUIET", "1")
-                    .envs((!args.evidence).then_some(("GMS_NO_EVIDENCE", "1")))
-                    .stdout(out)
-            })?;
-            crowd.members.push(member);
+            crowd.cluster.interrupt.check()?;
+            if now() > deadline {
+                return Err(overloaded(&format!("only {place} of {size} members started in time")));
+            }
+            crowd.add()?;
         }
         Ok(crowd)
+    }
+
+    /// Starts a member at the next place.
+    pub(crate) fn add(&mut self) -> Result<(), Failure> {
+        let place = self.members.len();
+        let name = self.name(place);
+        let out = if self.plan.contender.is_program() {
+            // `gms run` needs its own file, because it may write a long line in several parts.
+            self.output(&format!("{name}.events"), Some(Follower::default()))
+        } else {
+            self.cluster.folder.log(TALLY_FILE)
+        };
+        let (out, words) = (out.map_err(failed)?, self.words(place)?);
+        let member = self.cluster.spawn_reporter(self.host(place), words, &name, |command| {
+            // Use variables, because older builds would reject the flags.
+            command
+                .env(TALLIES, "1")
+                .env("GMS_WITH_QUIET", "1")
+                .envs((!self.plan.has_evidence).then_some(("GMS_NO_EVIDENCE", "1")))
+                .process_group(Pid::as_raw(self.group()))
+                .stdout(out)
+        })?;
+        self.members.push(member);
+        self.seen.push(Seen::default());
+        Ok(())
+    }
+
+    /// The members' process group, which the first one founds.
+    fn group(&self) -> Option<Pid> {
+        self.members.first().map(|first| Pid::from_child(&first.0))
+    }
+
+    pub(crate) const fn net(&mut self) -> &mut Net {
+        &mut self.cluster.net
     }
 
     /// Makes a file for members to print to, and follows it.
@@ -134,11 +208,12 @@ impl<'a> Crowd<'a> {
         Ok(file)
     }
 
-    fn words(&self, contender: Contender, place: usize) -> Result<Vec<OsString>, Failure> {
-        let Setup { args, tools, .. } = self.setup;
-        let (me, size) = (self.address(place), self.seen.len());
+    fn words(&self, place: usize) -> Result<Vec<OsString>, Failure> {
+        let (Plan { contender, size, .. }, setup) = (&self.plan, &self.cluster.setup);
+        let (contender, size, me) = (*contender, *size, self.address(place));
         let seeds: Vec<SocketAddr> = (0..SEEDS).map(|seed| self.address(seed)).collect();
         if contender == Contender::Foca {
+            let tools = Tools { bench: setup.bench.clone(), drivers: self.plan.drivers.clone() };
             return tools.member(&System::Peer(Peer::Foca), Burden::default(), me, "", size, &seeds);
         }
         let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
@@ -149,19 +224,19 @@ impl<'a> Crowd<'a> {
                 "./{GMS} run --json --log=warn --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
             );
             words.extend(line.split(' ').map(Into::into));
-            words.extend(credential_flags(args.transport).into_iter().map(Into::into));
+            words.extend(credential_flags(setup.transport).into_iter().map(Into::into));
         } else {
-            words.extend([tools.bench.clone().into(), "crowd-member".into(), me.to_string().into()]);
+            words.extend([setup.bench.clone().into(), "crowd-member".into(), me.to_string().into()]);
             words.extend(seeds.into_iter().map(Into::into));
         }
-        words.push(format!("--transport={}", args.transport.name()).into());
-        words.push(format!("--member-timeout={}ms", args.member_timeout.as_millis()).into());
+        words.push(format!("--transport={}", setup.transport.name()).into());
+        words.push(format!("--member-timeout={}ms", setup.timeout.as_millis()).into());
         words.extend((contender == Contender::Bare).then(|| format!("--bare={size}").into()));
         Ok(words)
     }
 
     fn host(&self, place: usize) -> usize {
-        if place <= LONER { place } else { LONER + 1 + place % usize::from(self.setup.args.hosts) }
+        self.plan.shared_hosts.filter(|_| place > LONER).map_or(place, |shared| LONER + 1 + place % shared)
     }
 
     fn address(&self, place: usize) -> SocketAddr {
@@ -179,15 +254,19 @@ impl<'a> Crowd<'a> {
     }
 
     /// Fails if a member has logged an error.
-    pub(super) fn check_logs(&mut self) -> Result<(), Failure> {
-        let error = |place| self.log(place).lines().find(|line| line.contains(" ERROR ")).map(String::from);
-        let first = (0..self.seen.len()).find_map(error);
-        first.map_or(Ok(()), |line| Err(self.cluster.give_up(&line)))
+    pub(crate) fn check_logs(&mut self) -> Result<(), Failure> {
+        for place in 0..self.seen.len() {
+            self.cluster.interrupt.check()?;
+            if let Some(line) = self.log(place).lines().find(|line| line.contains(" ERROR ")) {
+                return Err(self.cluster.give_up(line));
+            }
+        }
+        Ok(())
     }
 
     /// Keeps the members' logs and events, and says where. The file `timeline` gets the faults and
     /// the `harm`, each with its time and place.
-    pub(super) fn keep_evidence(&mut self, mut harm: Vec<(u64, usize, &str)>) -> Result<(), Failure> {
+    pub(crate) fn keep_evidence(&mut self, mut harm: Vec<(u64, usize, &str)>) -> Result<(), Failure> {
         harm.extend(self.lost_at.iter().map(|(place, at)| (*at, *place, "was hit by a fault")));
         harm.sort_unstable();
         let line = |(at, place, what): (u64, usize, &str)| {
@@ -202,17 +281,17 @@ impl<'a> Crowd<'a> {
     }
 
     /// The places of the members that no fault has hit.
-    pub(super) fn survivors(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn survivors(&self) -> impl Iterator<Item = usize> {
         (0..self.seen.len()).filter(|place| !self.lost_at.contains_key(place))
     }
 
     /// What a member has used so far.
-    pub(super) fn used(&self, place: usize) -> Result<Used, Failure> {
+    pub(crate) fn used(&self, place: usize) -> Result<Used, Failure> {
         Used::of(self.members[place].0.id())
     }
 
     /// Sends these members a signal that ends or freezes them.
-    pub(super) fn end(&mut self, victims: &[usize], signal: Signal) -> Result<(), Failure> {
+    pub(crate) fn end(&mut self, victims: &[usize], signal: Signal) -> Result<(), Failure> {
         // The first death wakes all members, which would delay the other signals. So raise this
         // thread's priority, which works only as root.
         let priority = getpriority_process(None).unwrap_or(0);
@@ -231,6 +310,21 @@ impl<'a> Crowd<'a> {
         sent.map_err(failed)
     }
 
+    /// Kills all members at one moment. Otherwise the survivors would load the machine with each death.
+    fn kill_all(&mut self) {
+        // The id of an empty group may have been reused.
+        let is_in_use = self.members.iter_mut().any(|member| matches!(member.0.try_wait(), Ok(None)));
+        if let Some(group) = self.group().filter(|_| is_in_use) {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+
+    /// Kills all members, and reads what they have reported until then.
+    pub(crate) fn finish(&mut self) -> Result<(), Failure> {
+        self.kill_all();
+        self.read(now() + nanos(self.plan.patience)).map(drop)
+    }
+
     /// Cuts the host of [`LONER`] off.
     pub(super) fn lose_host(&mut self) -> Result<(), Failure> {
         // Starting a program for the fault would count as detection time.
@@ -241,10 +335,14 @@ impl<'a> Crowd<'a> {
 
     /// Waits until `moment` gives a time for every survivor, and returns the latest. `None` on
     /// timeout.
-    pub(super) fn last(&mut self, moment: impl Fn(&Seen) -> Option<u64>) -> Result<Option<u64>, Failure> {
-        let deadline = now() + nanos(self.setup.args.patience);
+    pub(crate) fn last(&mut self, moment: impl Fn(&Seen) -> Option<u64>) -> Result<Option<u64>, Failure> {
+        let deadline = now() + nanos(self.plan.patience);
         while now() < deadline {
-            self.watch(TICK)?;
+            self.sleep_until(now() + nanos(TICK))?;
+            if !self.read(deadline)? {
+                break;
+            }
+            self.check_members()?;
             let last = self.survivors().try_fold(0, |last, place| Some(moment(&self.seen[place])?.max(last)));
             if last.is_some() {
                 return Ok(last);
@@ -254,14 +352,24 @@ impl<'a> Crowd<'a> {
     }
 
     /// Waits for `time`, and then reads the members' reports. Fails if one has ended with an error.
-    pub(super) fn watch(&mut self, time: Duration) -> Result<(), Failure> {
-        let deadline = now() + nanos(time);
+    pub(crate) fn watch(&mut self, time: Duration) -> Result<(), Failure> {
+        self.sleep_until(now() + nanos(time))?;
+        if !self.read(now() + nanos(self.plan.patience))? {
+            return Err(overloaded("the members' reports can't be read in time"));
+        }
+        self.check_members()
+    }
+
+    /// Waits for a time of [`now`], or for Ctrl-C.
+    pub(crate) fn sleep_until(&self, deadline: u64) -> Result<(), Failure> {
         while let Some(left) = deadline.checked_sub(now()) {
-            self.setup.interrupt.check()?;
+            self.cluster.interrupt.check()?;
             std::thread::sleep(TICK.min(Duration::from_nanos(left)));
         }
-        let read = self.read();
-        read.map_err(|error| Failure::fault(format!("what a member printed can't be read: {error}")))?;
+        Ok(())
+    }
+
+    fn check_members(&mut self) -> Result<(), Failure> {
         for place in Vec::from_iter(self.survivors()) {
             if matches!(self.members[place].0.try_wait(), Ok(Some(_)))
                 && let Some(last_words) = self.log(place).lines().last()
@@ -276,26 +384,40 @@ impl<'a> Crowd<'a> {
         Ok(())
     }
 
-    fn read(&mut self) -> Result<(), Box<dyn std::error::Error>> {
-        let mut tallies = Vec::new();
+    /// Reads the members' new reports. Returns false if it gave up, shortly after `deadline`.
+    fn read(&mut self, deadline: u64) -> Result<bool, Failure> {
+        let unreadable = |error: &dyn std::error::Error| {
+            Failure::fault(format!("what a member printed can't be read: {error}"))
+        };
+        let goes_on = || self.cluster.interrupt.check().is_ok() && now() < deadline + nanos(READ_GRACE);
+        let (mut tallies, mut is_complete) = (Vec::new(), true);
         for (tail, follower) in &mut self.outputs {
-            tail.read(|line| match follower {
+            let take = |line: &str| match follower {
                 Some(follower) => {
                     tallies.extend(follower.read(line, self.booted).map(Option::<&Tally>::cloned).transpose())
                 }
                 None => tallies.push(serde_json::from_str(line).map_err(Into::into)),
-            })?;
+            };
+            if !tail.read_while(goes_on, take).map_err(|error| unreadable(&error))? {
+                is_complete = false;
+                break;
+            }
         }
-        tallies.into_iter().try_for_each(|tally| tally.map(|tally| self.note(&tally)))
+        self.cluster.interrupt.check()?;
+        for tally in tallies {
+            self.note(&tally.map_err(|error| unreadable(&*error))?);
+        }
+        Ok(is_complete)
     }
 
     fn note(&mut self, tally: &Tally) {
         let place = |port: u16| usize::from(port - self.first_port);
-        let whole_at = (tally.size == self.seen.len()).then_some(tally.at);
+        let whole_at = (tally.size == self.plan.size).then_some(tally.at);
         let isolated_at = tally.isolated.then_some(tally.at);
         let seen = &mut self.seen[place(tally.me)];
         seen.size = tally.size;
         seen.whole_at = seen.whole_at.or(whole_at);
+        seen.whole_since = whole_at.map(|at| seen.whole_since.unwrap_or(at));
         seen.sound_since = whole_at.filter(|_| !tally.isolated).map(|at| seen.sound_since.unwrap_or(at));
         seen.isolated_at = seen.isolated_at.or(isolated_at);
         for gone in tally.gone.iter().map(|port| place(*port)) {
@@ -307,14 +429,19 @@ impl<'a> Crowd<'a> {
     }
 }
 
-impl Drop for Crowd<'_> {
+impl Drop for Crowd {
     fn drop(&mut self) {
-        // Kill all before waiting for any. Otherwise the survivors would load the machine with each
-        // death.
-        for member in &mut self.members {
-            drop(member.0.kill());
-        }
+        self.kill_all();
     }
+}
+
+/// The span between two times of [`now`].
+pub(crate) fn seconds(from: u64, to: u64) -> f64 {
+    to.saturating_sub(from) as f64 / 1e9
+}
+
+fn overloaded(sign: &str) -> Failure {
+    Failure::fault(format!("this machine is overloaded, and {sign}: use fewer --members, or more --patience"))
 }
 
 fn failed(error: io::Error) -> Failure {

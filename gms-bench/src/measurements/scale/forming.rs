@@ -12,9 +12,9 @@ use std::process::{Command, Stdio};
 
 use serde::Serialize;
 
-use super::crowd::{Crowd, SEEDS};
+use super::crowd::{Crowd, SEEDS, seconds};
 use super::report::formed;
-use super::run::{Run, seconds};
+use super::run::Run;
 use super::{Contender, Setup};
 use crate::harness::{DASH, Failure, Running, now, table, time};
 
@@ -39,9 +39,11 @@ struct Starved {
 impl Try {
     pub(super) fn measure(setup: &Setup, system: Contender, members: usize) -> Result<Self, Failure> {
         let (mut crowd, mut formed) = Run::form(setup, system, members)?;
-        // If the last membership change made a member miss its lease renewal, that shows within
-        // this time.
-        crowd.watch(setup.args.member_timeout * 3 / 2)?;
+        if formed.formed_s.is_some() {
+            // If the last membership change made a member miss its lease renewal, that shows within
+            // this time.
+            crowd.watch(setup.args.member_timeout * 3 / 2)?;
+        }
         formed.conclude(&mut crowd)?;
         let starves = formed.formed_s.is_some() && setup.args.busy > 0;
         let starved = starves.then(|| starve(setup, &mut crowd, formed.clone())).transpose()?;
@@ -101,7 +103,7 @@ pub(super) fn markdown(tries: &[Try]) -> String {
     format!("{table}\nFailed tries: {} of {}. A baseline is not judged.\n", failures(tries), tries.len())
 }
 
-fn starve(setup: &Setup, crowd: &mut Crowd<'_>, mut run: Run) -> Result<Starved, Failure> {
+fn starve(setup: &Setup, crowd: &mut Crowd, mut run: Run) -> Result<Starved, Failure> {
     let spin = |_| {
         let words = ["tethered", "sh", "-c", "while :; do :; done"];
         Command::new(&setup.tools.bench).args(words).stdin(Stdio::null()).spawn().map(Running)

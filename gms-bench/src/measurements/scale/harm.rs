@@ -8,16 +8,16 @@ use super::crowd::Seen;
 
 /// The places of the harmed members, each with the time.
 #[derive(Debug, Default)]
-pub(super) struct Harm {
-    pub(super) removed: BTreeMap<usize, u64>,
-    pub(super) isolated: BTreeMap<usize, u64>,
+pub(crate) struct Harm {
+    pub(crate) removed: BTreeMap<usize, u64>,
+    pub(crate) isolated: BTreeMap<usize, u64>,
     /// Has an entry for each healthy member that got the warning.
-    pub(super) false_warnings: Vec<(usize, u64)>,
+    pub(crate) false_warnings: Vec<(usize, u64)>,
 }
 
 impl Harm {
     /// `lost_at` says when each victim was hit.
-    pub(super) fn of(all: &[Seen], lost_at: &BTreeMap<usize, u64>) -> Self {
+    pub(crate) fn of(all: &[Seen], lost_at: &BTreeMap<usize, u64>) -> Self {
         let was_healthy = |place: usize, at: u64| lost_at.get(&place).is_none_or(|lost| at < *lost);
         let mut harm = Self::default();
         for (me, seen) in all.iter().enumerate() {
@@ -33,7 +33,7 @@ impl Harm {
     }
 
     /// The time, place and description of each entry.
-    pub(super) fn entries(self) -> Vec<(u64, usize, &'static str)> {
+    pub(crate) fn entries(self) -> Vec<(u64, usize, &'static str)> {
         let entry = |what| move |(place, at)| (at, place, what);
         let removed = self.removed.into_iter().map(entry("was removed"));
         let isolated = self.isolated.into_iter().map(entry("was isolated"));

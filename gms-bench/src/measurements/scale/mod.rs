@@ -7,10 +7,11 @@
 //! foca, optionally with another build (the *baseline*), and with a *bare fan-out*. There, one
 //! process just tells all others of a death over TCP, which shows the machine's limit.
 
-mod crowd;
+pub(super) mod crowd;
 mod events;
 mod forming;
-mod harm;
+pub(super) mod harm;
+pub(super) mod idle;
 pub mod member;
 mod report;
 mod run;
@@ -22,11 +23,13 @@ use std::time::Duration;
 
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
-    Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, gms_or_default, lab_obstacle,
-    myself, print, raise_descriptors, tell, write_file,
+    Capacity, Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, gms_or_default,
+    lab_obstacle, myself, print, raise_descriptors, tell, write_file,
 };
 use forming::Try;
 use run::{Fault, Run};
+
+const DEFAULT_SIZES: [u16; 4] = [10, 100, 300, 1000];
 
 const EXAMPLES: &str = "Examples:
   gms-bench scale
@@ -43,8 +46,9 @@ false warning, the members' logs and events stay in a temporary folder, whose na
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ScaleArgs {
-    /// Cluster sizes from 10 to 1024, separated by commas
-    #[arg(long, value_delimiter = ',', default_values = ["10", "100", "300", "1000"], value_parser = clap::value_parser!(u16).range(10..=1024))]
+    /// Cluster sizes from 10 to 1024, separated by commas. Default: those of 10, 100, 300 and 1000
+    /// that this machine's cores can carry
+    #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(10..=1024))]
     members: Vec<u16>,
     /// Transport of GMS: udp with a key, or quic with certificates
     #[arg(long, value_enum, default_value = "udp", hide_possible_values = true)]
@@ -146,6 +150,8 @@ struct Setup {
     args: ScaleArgs,
     tools: Tools,
     in_lab: bool,
+    /// Each default size that is left out, with the reason.
+    skipped: Vec<String>,
     interrupt: Interrupt,
 }
 
@@ -158,6 +164,13 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         ));
     }
     create_out(&args.out)?;
+    let runs_this_build = args.gms.is_none() || args.systems.contains(&Contender::Gms);
+    let capacity = Capacity {
+        cores: Machine::here().processors,
+        transport: args.transport,
+        is_optimised: !(cfg!(debug_assertions) && runs_this_build),
+    };
+    let (sizes, skipped) = capacity.admit(&args.members, &DEFAULT_SIZES);
     let obstacle = lab_obstacle(args.loopback);
     if let Some(obstacle) = &obstacle {
         tell(&format!("left out: traffic and the lost host: {obstacle}"));
@@ -171,12 +184,13 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         args: ScaleArgs { gms, ..args.clone() },
         tools,
         in_lab: obstacle.is_none(),
+        skipped,
         interrupt: Interrupt::on_signals()?,
     };
     let baseline = args.baseline.as_ref().map(|_| Contender::Baseline);
     let systems = args.systems.iter().copied().chain(baseline);
     let systems = systems.chain(foca.map(|_| Contender::Foca));
-    let sizes: BTreeSet<usize> = args.members.iter().copied().map(usize::from).collect();
+    let sizes = BTreeSet::from_iter(sizes);
     let cases = sizes.into_iter().flat_map(|members| systems.clone().map(move |system| (system, members)));
     match args.tries {
         Some(tries) => {
@@ -205,7 +219,9 @@ fn try_forming(setup: &Setup, cases: &[(Contender, usize)]) -> Result<(), Failur
 fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Result<(), Failure> {
     let (args, machine, mut runs) = (&setup.args, Machine::here(), Vec::new());
     let (mut tried, mut ended) = (0, Ok(()));
-    let markdown = |runs: &[Run], tried| report::markdown(runs, tried, args.patience, args.evidence);
+    let skipped = String::from_iter(setup.skipped.iter().map(|why| format!("- Skipped {why}.\n")));
+    let markdown =
+        |runs: &[Run], tried| report::markdown(runs, tried, args.patience, args.evidence) + &skipped;
     for (system, members) in cases {
         tell(&format!("{members} members: {system}"));
         match Run::measure(setup, system, members) {

@@ -11,7 +11,8 @@ use clap::ValueEnum as _;
 use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
-use super::run::{Cost, Fault, Run};
+use super::idle::Cost;
+use super::run::{Fault, Run};
 use crate::harness::chart::{self, Entry, Panel};
 use crate::harness::{DASH, Spread, figure, table, time};
 

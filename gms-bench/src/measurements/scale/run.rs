@@ -12,13 +12,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde::Serialize;
 
-use super::crowd::{Crowd, LONER, SEEDS, Seen};
+use super::crowd::{Crowd, LONER, Plan, SEEDS, Seen, seconds};
 use super::harm::Harm;
+use super::idle::{self, Cost};
 use super::{Contender, Setup};
-use crate::harness::{Failure, Spread, Used, now};
+use crate::harness::{self, Failure, Hosts, Spread, now};
 
-/// About this many members are sampled for their cost. Reading all would disturb them.
-const SAMPLE: usize = 40;
 /// After a fault, reports stay unread for this long times the cluster's size, to leave the CPU to
 /// the members.
 const QUIET_PER_MEMBER: Duration = Duration::from_micros(1500);
@@ -41,15 +40,6 @@ pub(super) enum Fault {
     KillTenth,
 }
 
-/// What one idle member costs. All but the memory is per second, and traffic needs namespaces.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Cost {
-    pub(super) cpu_ms: f64,
-    pub(super) packets: Option<f64>,
-    pub(super) bytes: Option<f64>,
-    pub(super) private_mib: f64,
-}
-
 /// The early warning of one frozen member or lost host.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
 pub(super) struct Warned {
@@ -61,9 +51,7 @@ pub(super) struct Warned {
 
 impl Warned {
     fn of<'a>(survivors: impl Iterator<Item = &'a Seen>, victim: usize, begun: u64) -> Self {
-        let first =
-            |seen: &Seen| Some(seen.warnings.iter().find(|(of, at)| *of == victim && *at >= begun)?.1);
-        let times: Vec<Option<u64>> = survivors.map(first).collect();
+        let times: Vec<Option<u64>> = survivors.map(|seen| seen.warned(victim, begun)).collect();
         let last = times.iter().try_fold(begun, |last, at| Some(last.max((*at)?)));
         Self {
             unwarned: times.iter().filter(|at| at.is_none()).count(),
@@ -100,20 +88,21 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Starts a cluster and waits until it has formed.
-    pub(super) fn form(
-        setup: &Setup,
-        system: Contender,
-        members: usize,
-    ) -> Result<(Crowd<'_>, Self), Failure> {
+    /// Starts a cluster and waits until it has formed. Kills one that does not form in time.
+    pub(super) fn form(setup: &Setup, system: Contender, members: usize) -> Result<(Crowd, Self), Failure> {
         let begun = now();
-        let mut crowd = Crowd::start(setup, system, members)?;
+        let mut crowd = start(setup, system, members)?;
         let started = now();
+        let formed_s = crowd.last(|seen| seen.whole_at)?.map(|at| seconds(started, at));
+        if formed_s.is_none() {
+            // The cause may be overload, under which even reading the logs would take minutes.
+            crowd.finish()?;
+        }
         let run = Self {
             system,
             members,
             started_s: seconds(begun, started),
-            formed_s: crowd.last(|seen| seen.whole_at)?.map(|at| seconds(started, at)),
+            formed_s,
             fewest_seen: crowd.seen.iter().map(|seen| seen.size).min().unwrap_or(0),
             ..Self::default()
         };
@@ -127,7 +116,8 @@ impl Run {
             if system != Contender::Bare {
                 // Seeds remove no silent member during their first 1.25 member timeouts.
                 crowd.watch(setup.args.member_timeout * 5 / 4)?;
-                run.idle(setup, &mut crowd)?;
+                let (seed, member) = idle::measure(&mut crowd, setup.args.idle_for)?;
+                (run.seed, run.member) = (Some(seed), Some(member));
             }
             if system != Contender::Baseline || !setup.args.idle_baseline {
                 run.inflict_faults(setup, &mut crowd)?;
@@ -157,30 +147,7 @@ impl Run {
             && self.healthy_removed + self.healthy_isolated == 0
     }
 
-    fn idle(&mut self, setup: &Setup, crowd: &mut Crowd<'_>) -> Result<(), Failure> {
-        let sample = (0..SEEDS).chain((LONER..self.members).step_by(self.members.div_ceil(SAMPLE)));
-        let read = |crowd: &Crowd<'_>| -> Result<Vec<Used>, Failure> {
-            sample.clone().map(|place| crowd.used(place)).collect()
-        };
-        let (begun, before) = (now(), read(crowd)?);
-        crowd.watch(setup.args.idle_for)?;
-        let (span, after) = (seconds(begun, now()), read(crowd)?);
-        let cost = |before: &[Used], after: &[Used]| {
-            let cpu: u64 = before.iter().zip(after).map(|(old, new)| new.cpu.saturating_sub(old.cpu)).sum();
-            Cost {
-                cpu_ms: cpu as f64 / 1e6 / span / after.len() as f64,
-                // The first of each group has an interface to itself.
-                packets: setup.in_lab.then(|| (after[0].packets - before[0].packets) as f64 / span),
-                bytes: setup.in_lab.then(|| (after[0].bytes - before[0].bytes) as f64 / span),
-                private_mib: after.iter().map(|used| used.private).max().unwrap_or(0) as f64 / 1024.0,
-            }
-        };
-        self.seed = Some(cost(&before[..SEEDS], &after[..SEEDS]));
-        self.member = Some(cost(&before[SEEDS..], &after[SEEDS..]));
-        Ok(())
-    }
-
-    fn inflict_faults(&mut self, setup: &Setup, crowd: &mut Crowd<'_>) -> Result<(), Failure> {
+    fn inflict_faults(&mut self, setup: &Setup, crowd: &mut Crowd) -> Result<(), Failure> {
         let (mut chance, interval) = (fastrand::Rng::with_seed(now()), setup.args.member_timeout / 5);
         // The last tenth to start are mostly neighbours in the ring, so the members that watch them
         // die too.
@@ -216,8 +183,7 @@ impl Run {
             crowd.watch(QUIET_PER_MEMBER.mul_f64(self.members as f64))?;
             let begun = crowd.lost_at[&victims[0]];
             let last = crowd.last(|seen| {
-                let removed_at = |victim| seen.removed_at.get(victim).copied().filter(|at| *at >= begun);
-                victims.iter().try_fold(0, |last, victim| Some(removed_at(victim)?.max(last)))
+                victims.iter().try_fold(0, |last, victim| Some(seen.removed(*victim, begun)?.max(last)))
             })?;
             self.noticed_s.push((fault, last.map(|at| seconds(begun, at))));
             if matches!(fault, Fault::Freeze | Fault::LoseHost) && self.system.is_gms() {
@@ -233,7 +199,7 @@ impl Run {
     }
 
     /// Counts the harm so far, and keeps the evidence of a failure or of our false warnings.
-    pub(super) fn conclude(&mut self, crowd: &mut Crowd<'_>) -> Result<(), Failure> {
+    pub(super) fn conclude(&mut self, crowd: &mut Crowd) -> Result<(), Failure> {
         let harm = self.count_harm(crowd);
         if (self.system.is_gms() && !self.is_sound()) || (self.system.is_ours() && self.false_warnings > 0) {
             crowd.keep_evidence(harm.entries())?;
@@ -241,7 +207,7 @@ impl Run {
         crowd.check_logs()
     }
 
-    pub(super) fn count_harm(&mut self, crowd: &Crowd<'_>) -> Harm {
+    pub(super) fn count_harm(&mut self, crowd: &Crowd) -> Harm {
         let harm = Harm::of(&crowd.seen, &crowd.lost_at);
         self.healthy_removed = harm.removed.len();
         self.healthy_isolated = harm.isolated.len();
@@ -251,8 +217,25 @@ impl Run {
     }
 }
 
-pub(super) fn seconds(from: u64, to: u64) -> f64 {
-    to.saturating_sub(from) as f64 / 1e9
+fn start(setup: &Setup, contender: Contender, size: usize) -> Result<Crowd, Failure> {
+    let args = &setup.args;
+    let gms = if contender == Contender::Baseline { &args.baseline } else { &args.gms };
+    let shared = usize::from(args.hosts);
+    let hosts = harness::Setup {
+        gms: gms.clone(),
+        in_lab: setup.in_lab,
+        transport: args.transport,
+        ..harness::Setup::without_gms(LONER + 1 + shared, args.member_timeout)?
+    };
+    let plan = Plan {
+        contender,
+        size,
+        shared_hosts: Some(shared),
+        patience: args.patience,
+        has_evidence: args.evidence,
+        drivers: setup.tools.drivers.clone(),
+    };
+    Crowd::start(Hosts::new(hosts, setup.interrupt.clone())?, plan)
 }
 
 #[cfg(test)]
