@@ -280,7 +280,9 @@ impl Engine {
         seed: u64,
     ) -> Result<Self, SetupError> {
         let mut record = setup.record(id)?;
-        record.set_extension(snapshot.as_ref().map(Memo::summary).as_ref());
+        if let Some(snapshot) = &snapshot {
+            snapshot.advertise(&mut record);
+        }
         if let (Some(field), Some(snapshot)) = (record.replica(), &snapshot) {
             let lineage = Lineage { last_lease: snapshot.last_lease, ..record.lineage() };
             record.set_replica_with(field, lineage);

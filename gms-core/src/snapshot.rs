@@ -98,6 +98,11 @@ impl Memo {
         self.schedules.as_ref().is_some_and(|it| it.is_durable && !it.rows.is_empty())
     }
 
+    /// Tells the cluster that `record` will join about this snapshot.
+    pub(crate) fn advertise(&self, record: &mut Member) {
+        self.summary().write(self.schedules.as_ref().map_or(self.token, |it| it.token), record);
+    }
+
     pub(crate) fn summary(&self) -> Summary {
         let has_schedules = self.schedules.as_ref().is_some_and(|it| !it.rows.is_empty());
         let is_distrusted = self.schedules.as_ref().is_some_and(Schedules::is_distrusted);

@@ -25,9 +25,37 @@ impl Extension for Summary {
     const NUMBER: u8 = v3::SNAPSHOT_SUMMARY;
 }
 
+/// A summary, followed by the token of the view that its schedules are from. Older releases ignore
+/// that token.
+#[derive(Serialize, Deserialize)]
+struct Dated(Summary, Token);
+
+impl Extension for Dated {
+    const NUMBER: u8 = Summary::NUMBER;
+}
+
 impl Summary {
     pub(crate) fn of(member: &Member) -> Option<Self> {
         member.extension::<Self>().filter(|summary| summary.token <= Token::MAX)
+    }
+
+    /// Writes this summary into `record`, with the token of its schedules if that differs.
+    //= docs/protocol.md#wr-20
+    pub(crate) fn write(self, schedules_token: Token, record: &mut Member) {
+        if self.has_schedules && schedules_token != self.token {
+            record.set_extension(Some(&Dated(self, schedules_token)));
+        } else {
+            record.set_extension(Some(&self));
+        }
+    }
+
+    /// Returns the token by which the schedules in the snapshot of `member` rank.
+    ///
+    /// A cluster that ends before it has restored any gives its members new tokens, but leaves each
+    /// with the schedules that it came with.
+    pub(crate) fn schedules_token(member: &Member) -> Option<Token> {
+        let token = Self::of(member)?.token;
+        Some(member.extension::<Dated>().map_or(token, |Dated(_, schedules_token)| schedules_token))
     }
 
     /// Returns the lowest wire version at which these seeds (voting members) may bootstrap. If the

@@ -53,7 +53,7 @@ fn snapshot(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
 fn heir(snapshots: &[(u8, Memo)]) -> Fixture {
     let mut test = cluster();
     for (n, snapshot) in snapshots {
-        test.install(test.amended(&id(*n), |member| member.set_extension(Some(&snapshot.summary()))));
+        test.install(test.amended(&id(*n), |member| snapshot.advertise(member)));
     }
     for (n, snapshot) in snapshots {
         test.tracker.restorer.handle_snapshot(&test.facts, id(*n), &snapshot.encode());
@@ -187,4 +187,22 @@ fn runs_wait_for_a_majority_of_disks_until_that_has_synced_the_end_of_durability
     assert_eq!(safe(&mut test, 1, false), started);
     assert_eq!([2, 2, 1].map(|n| safe(&mut test, n, false)), [Token::NONE, Token::NONE, Token::MAX]);
     assert_eq!(test.facts.view.token_to_sync(), None);
+}
+
+#[test]
+//= docs/protocol.md#sc-8
+fn the_witness_has_the_newest_schedules() {
+    let mut old = running(false);
+    let stale = snapshot(&old, 0, None);
+    old.install(start(&old, 20));
+    let fresh = snapshot(&old, 1, None);
+    // Both have since been in clusters that ended before they had restored anything.
+    let later = |snapshot: Memo, by| Memo { token: Token(old.facts.view.token().0 + by), ..snapshot };
+    let mut new = Fixture::new(5, &RoleWish::new("service"));
+    for (n, snapshot) in [(3, later(fresh, 1_000)), (4, later(stale, 2_000))] {
+        new.install(new.amended(&id(n), |member| snapshot.advertise(member)));
+        // Older releases read only this.
+        assert_eq!(Summary::of(new.facts.view.member(&id(n)).unwrap()), Some(snapshot.summary()));
+    }
+    assert!(new.tracker.restorer.missing(&new.facts.view).map(|member| member.id).eq([id(3)]));
 }
