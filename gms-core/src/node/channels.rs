@@ -54,6 +54,19 @@ struct ChannelState {
 pub(crate) struct Channels(BTreeMap<MemberId, ChannelState>);
 
 impl Channels {
+    /// Starts with what this member has found before it joined. `only_on_streams` has the processes
+    /// whose datagrams it has missed, and since when.
+    ///
+    /// Voters bootstrap even if UDP is blocked. Finding that out again would take longer than the
+    /// grace period, and status would say "healthy" in between.
+    //= docs/protocol.md#wr-14
+    pub(crate) fn new(facts: &Facts, only_on_streams: impl Iterator<Item = (MemberId, Timestamp)>) -> Self {
+        let lasting =
+            only_on_streams.filter(|(id, since)| facts.view.contains(id) && has_lasted(facts, Some(*since)));
+        let state = |since| ChannelState { unheard: Some(since), ..ChannelState::default() };
+        Self(lasting.map(|(id, since)| (id, state(since))).collect())
+    }
+
     /// Sends frames and notes for `member` by both channels, until a stream to it is known to work.
     //= docs/protocol.md#wr-13
     pub(crate) fn doubt_streams(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) {
@@ -203,7 +216,13 @@ impl Channels {
             // One that sends us no heartbeats shows itself only by asking for copies.
             let is_asking =
                 state.unreached.is_some() && facts.contacts.get(member).is_some_and(|it| !it.is_expected());
-            !is_over && (is_asking || is_heard(facts, member)) && facts.view.has(Feature::Notes)
+            // The first copies from a fellow founder have yet to arrive.
+            let is_new = state.unheard.is_some()
+                && facts
+                    .contacts
+                    .get(member)
+                    .is_some_and(|it| it.is_in_contact(facts.now, timing.member_timeout));
+            !is_over && (is_asking || is_new || is_heard(facts, member)) && facts.view.has(Feature::Notes)
         });
         for (member, state) in &mut self.0 {
             if let Some(sender) = state.sender.as_mut().filter(|sender| lasts(Some(sender.advanced_at))) {

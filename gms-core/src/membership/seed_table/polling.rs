@@ -278,8 +278,16 @@ impl SeedTable {
     pub(crate) fn note_channel(&mut self, info: &ClusterInfo, channel: Channel) {
         let is_response = self.has_sent_request(info.asked) && time_of(info.asked) >= self.numbered_at;
         if is_response && let Some(seed) = self.seeds.get_mut(seat_of(info.asked)) {
-            seed.responded[channel as usize] = Some((info.sender, time_of(info.asked)));
+            let response = (info.sender, time_of(info.asked));
+            seed.responded[channel as usize] = Some(response);
+            let earlier = seed.only_on_streams.filter(|(id, _)| *id == info.sender);
+            seed.only_on_streams = (channel == Channel::Stream).then_some(earlier.unwrap_or(response));
         }
+    }
+
+    /// Returns the processes that have responded only on streams, each with the first such time.
+    pub(crate) fn only_on_streams(&self) -> impl Iterator<Item = (MemberId, Timestamp)> {
+        self.seeds.iter().filter_map(|seed| seed.only_on_streams)
     }
 
     /// Whether `occupant` has responded on `channel` to a request sent within T/2.

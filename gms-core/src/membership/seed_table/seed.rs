@@ -53,6 +53,8 @@ pub(super) struct Seed {
     pub(super) filled_at: Option<Timestamp>,
     pub(super) heard: Option<Heard>,
     pub(super) responded: LastResponses,
+    /// The process that has responded only on streams, and since when.
+    pub(super) only_on_streams: Option<(MemberId, Timestamp)>,
     /// The last configuration mismatch seen in its datagrams. Its streams may work regardless.
     pub(super) mismatch: Option<(Timestamp, Misfit)>,
     /// Whether it last responded from a working cluster with our name but other seeds. Silence
@@ -78,6 +80,7 @@ impl Seed {
             filled_at: None,
             heard: None,
             responded: LastResponses::default(),
+            only_on_streams: None,
             mismatch: None,
             is_rival: false,
             is_reported: false,

@@ -157,6 +157,22 @@ fn an_owner_without_datagrams_keeps_enough_lease() {
     }
 }
 
+#[test]
+//= docs/protocol.md#wr-14
+fn founders_without_datagrams_warn_from_their_first_lease() {
+    let mut world = cluster::empty(Scenario { rejoin: true, ..cluster::plain(1, 3, 3) });
+    for (a, b) in [(0, 1), (0, 2), (1, 2)] {
+        Cut::between(a, b, 0b0101).for_each(|cut| world.inflict(cut.fault()));
+    }
+    world.each(0..3, |host| Fault::Start { host });
+    assert!(world.run_until(world.now() + T * 10, |world| world.is_whole(3)));
+    let is_silent = |world: &World| (0..3).any(|host| warnings(world, host).len() != 2);
+    assert!(!is_silent(&world) && !world.run_until(world.now() + T * 3, is_silent));
+    world.inflict(Fault::Heal);
+    world.run_for(T * 2);
+    assert!((0..3).all(|host| warnings(&world, host).is_empty()));
+}
+
 /// Wire version 2 has no way to let the seed without streams vote.
 #[test]
 //= docs/protocol.md#vw-25
