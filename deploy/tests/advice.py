@@ -384,12 +384,23 @@ def split_start(lab: Lab) -> None:
     """Two pairs of members-only replicas have never reached each other."""
     site = Site(lab, "members")
     site.install(4)
-    lab.join = f"any:{SEEDS},10.0.0.4"
+    lab.join = "any:n1,n2,n3,n4"
     sh("nft add element bridge lab cut '{ 10.0.0.3, 10.0.0.4 }'")
     site.start(*HOSTS, 4)
     site.watch(dict.fromkeys(site.members, "^degraded: .*--join leads to"), 5 * T, 2 * DEADLINE)
     lab.heal()
     site.expect_health()
+
+
+def spare_addresses(lab: Lab) -> None:
+    """`--join` has the addresses of two hosts that are off until the site needs them."""
+    site = Site(lab, "members")
+    lab.join = f"any:{SEEDS},10.0.0.4"
+    sh("ip link set v3 down")
+    site.start(1, 2)
+    site.expect_health()
+    # Longer than DNS may lag.
+    site.watch(dict.fromkeys(site.members, "^healthy: 2.*no replica answers"), 45 + 6 * T, 10 * T)
 
 
 def dead_link(mode: str, lab: Lab) -> None:
@@ -550,6 +561,7 @@ CASES: dict[str, Callable[[Lab], None]] = {
     "scale_down_replicas": partial(scale_down, "replicas"),
     "retired_address": partial(scale_down, "members", join=f"any:{SEEDS},10.0.0.4"),
     "split_start": split_start,
+    "spare_addresses": spare_addresses,
     "lasting_cut": lasting_cut,
     "many_jobs": many_jobs,
     "new_address": new_address,

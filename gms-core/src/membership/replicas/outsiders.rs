@@ -5,8 +5,8 @@
 //! cluster. So silence is named at once, but is *overdue*, and needs an operator, in only three cases:
 //!
 //! - The replica has been alone for longer than DNS may lag, and not because the others left as planned.
-//! - Half of the listed hosts have been silent for that long, and the cluster never had more. Only its
-//!   founder knows that: a later member may have missed a scale-down.
+//! - DNS has listed as many silent hosts as members for that long, and the cluster never had more. Only
+//!   its founder knows that: a later member may have missed a scale-down.
 //! - Half of the members fell silent together, and `--join` still lists one of them.
 
 use std::collections::BTreeMap;
@@ -21,6 +21,7 @@ use crate::roster::left_as_planned;
 use crate::time::Timestamp;
 use crate::view::View;
 
+use super::ReplicaSetup;
 use super::discovery::Discovery;
 use super::lookups::USUAL_DNS_LAG;
 
@@ -33,7 +34,7 @@ pub struct Outsiders {
     pub is_overdue: bool,
     /// No replica answers, as expected after a planned leave. Only members-only replicas track that.
     pub retired: Vec<SocketAddr>,
-    /// A replica answers, but has been in no cluster for longer than a join takes.
+    /// A replica answers, but has not joined in the time that this takes, or since the address was silent.
     pub waiting: Vec<SocketAddr>,
 }
 
@@ -109,8 +110,14 @@ pub(crate) struct OutsiderLog {
 
 impl OutsiderLog {
     /// Reads the answers after a round. By then, `discovery` has dropped the members' addresses.
-    pub(crate) fn handle_round(&mut self, facts: &Facts, discovery: &Discovery, fates: &Fates) {
-        let Self { since: before, alone_since, .. } = std::mem::take(self);
+    pub(crate) fn handle_round(
+        &mut self,
+        facts: &Facts,
+        setup: &ReplicaSetup,
+        discovery: &Discovery,
+        fates: &Fates,
+    ) {
+        let Self { since: before, alone_since, found: named } = std::mem::take(self);
         self.alone_since = alone_since.or(Some(facts.now)).filter(|_| facts.view.len() == 1);
         let Some((listing, _)) = &discovery.listing else { return };
         let patience = facts.timing().member_timeout * 2;
@@ -126,7 +133,10 @@ impl OutsiderLog {
             let since = before.get(&(addr, conduct)).copied().unwrap_or(facts.now);
             self.since.insert((addr, conduct), since);
             if conduct == Conduct::Waits {
-                self.found.waiting.extend((facts.now >= since + patience).then_some(addr));
+                // Behind a firewall, the first answer may come late. The note must not vanish then.
+                let was_named =
+                    [&named.silent, &named.retired, &named.waiting].iter().any(|it| it.contains(&addr));
+                self.found.waiting.extend((was_named || facts.now >= since + patience).then_some(addr));
                 continue;
             }
             let fate = fates.by_address.get(&addr).copied();
@@ -137,7 +147,9 @@ impl OutsiderLog {
             self.found.silent.push(addr);
             // Refusals count here, because a firewall may refuse too.
             let stays_alone = self.alone_since.is_some_and(|at| has_lasted(at.max(since)));
-            long_silent += usize::from(conduct == Conduct::Silent && has_lasted(since));
+            // Plain addresses may be those of spare hosts, since only a restart could add them later.
+            let is_from_dns = || setup.hosts.iter().all(|host| host.address() != Some(addr));
+            long_silent += usize::from(conduct == Conduct::Silent && has_lasted(since) && is_from_dns());
             let is_split = fates.is_minority && long_silent >= facts.view.len();
             // Without a wait, or status would turn healthy when the followers drop these members.
             let is_cut_off = fate == Some(Fate::Unreached)

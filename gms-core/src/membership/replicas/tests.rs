@@ -2,6 +2,7 @@
 
 mod discovery;
 mod founding;
+mod outsiders;
 mod voters;
 
 use std::collections::BTreeMap;

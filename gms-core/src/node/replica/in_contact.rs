@@ -152,7 +152,7 @@ impl Replica {
         self.discovery.keep_outsiders(&facts.view, &self.last_list.former_members(facts, &self.discovery));
         self.discovery.ask_round(facts.now, false, &member.seeds, out);
         self.discovery.scout_for_second_cluster(facts.now, &facts.view, &member.seeds, out);
-        self.outsiders.handle_round(facts, &self.discovery, &self.fates);
+        self.outsiders.handle_round(facts, &self.setup, &self.discovery, &self.fates);
     }
 }
 
