@@ -205,6 +205,17 @@ fn a_new_cluster_promises_no_witness() {
     assert_eq!(why(5).advice[0], "Another member may have seen why: ask it with --at.");
 }
 
+#[test]
+fn a_lone_founder_may_be_cut_off() {
+    let alone = event(1, "view_installed", json!({ "view": 1, "members": ["a"], "gone": ["c"] }));
+    let story = explain(&archive(&[alone]), "c", NOW).unwrap();
+    assert!(
+        story.summary.starts_with("c was out of reach when a started a cluster of its own."),
+        "{story:?}"
+    );
+    assert!(story.advice[0].contains("look at the network of a"), "{story:?}");
+}
+
 fn refusal(second: u32) -> Event {
     let failed = json!({ "member": "c", "verdict": "gone", "evidence": evidence("gone", Connection::Refused.as_str()) });
     event(second, "final_check_failed", failed)
