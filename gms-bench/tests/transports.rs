@@ -1,5 +1,7 @@
 //! Runs `gms-bench transports` as users do, and checks that it and `scale` leave no process.
 
+#![cfg(target_os = "linux")]
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -93,7 +95,6 @@ fn bad_values_say_what_to_write() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn forbidden_namespaces_say_what_is_needed() {
     let dir = Folder::new();
     dir.script("unshare", "echo 'unshare: Operation not permitted' >&2; exit 1");
@@ -103,7 +104,6 @@ fn forbidden_namespaces_say_what_is_needed() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn scale_kills_a_crowd_that_never_forms() {
     let dir = Folder::new();
     // Only a signal to the whole group reaches the child.

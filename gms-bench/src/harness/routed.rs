@@ -94,8 +94,9 @@ impl Routed {
         self.router.queue().cut_off(place);
     }
 
-    /// Forgets how late the router has been so far.
+    /// Forgets how late the router and the probes have been so far.
     pub fn reset_lateness(&self) {
+        self.probes.reset_lateness();
         let routing = &mut self.router.queue().routing;
         *routing = Routing { overflowed: routing.overflowed, ..Routing::default() };
     }

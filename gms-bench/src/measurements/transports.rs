@@ -42,7 +42,7 @@ a healthy member, the members' logs stay in a temporary folder, whose name is pr
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct TransportsArgs {
-    /// Number of members, from 4 to 200. Three of them are voters [default: 10]
+    /// Number of members, from 4 to 200. Three of them are voters. Default: 10
     #[arg(long, value_parser = clap::value_parser!(u16).range(4..=200), allow_negative_numbers = true)]
     members: Option<u16>,
     /// Round trip between any two hosts, such as 80ms
@@ -54,7 +54,7 @@ pub struct TransportsArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "5s", value_parser = duration)]
     member_timeout: Duration,
-    /// How long a cluster may take to form, or to notice a fault or a join [default: 4 member timeouts]
+    /// How long a cluster may take to form, or to notice a fault or a join. Default: 4 member timeouts
     #[arg(long, value_parser = duration)]
     patience: Option<Duration>,
     /// The build whose gms run is measured. Default: this checkout's

@@ -18,7 +18,7 @@ impl Wire {
         match *self {}
     }
 
-    pub(super) fn receive(&self, _: &mut [u8]) -> io::Result<Option<(usize, Duration)>> {
+    pub(super) fn receive(&mut self, _: &mut [u8]) -> io::Result<Option<(usize, Duration)>> {
         match *self {}
     }
 

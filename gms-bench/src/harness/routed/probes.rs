@@ -38,26 +38,37 @@ pub struct Probed {
 /// The thread that probes. It ends soon after this is dropped.
 #[derive(Debug)]
 pub(super) struct Probes {
-    should_stop: Arc<AtomicBool>,
+    orders: Arc<Orders>,
     thread: Option<JoinHandle<io::Result<Probed>>>,
+}
+
+#[derive(Debug, Default)]
+struct Orders {
+    should_stop: AtomicBool,
+    should_reset: AtomicBool,
 }
 
 impl Probes {
     /// `nice` is what the members add to their nice value.
     pub(super) fn start(sockets: [UdpSocket; 2], rtt: Duration, nice: i32) -> io::Result<Self> {
-        let should_stop = Arc::new(AtomicBool::new(false));
-        let theirs = Arc::clone(&should_stop);
+        let orders = Arc::new(Orders::default());
+        let theirs = Arc::clone(&orders);
         let thread = std::thread::Builder::new().name("probes".into()).spawn(move || {
             let own = rustix::process::getpriority_process(None)?;
             rustix::process::setpriority_process(None, own + nice)?;
             probe(&sockets, rtt, &theirs)
         })?;
-        Ok(Self { should_stop, thread: Some(thread) })
+        Ok(Self { orders, thread: Some(thread) })
+    }
+
+    /// Forgets how often the thread has waited for a processor so far.
+    pub(super) fn reset_lateness(&self) {
+        self.orders.should_reset.store(true, Ordering::Relaxed);
     }
 
     /// Waits for the probes that are under way.
     pub(super) fn finish(&mut self) -> io::Result<Probed> {
-        self.should_stop.store(true, Ordering::Relaxed);
+        self.orders.should_stop.store(true, Ordering::Relaxed);
         let thread = self.thread.take().expect("probes finish once");
         thread.join().expect("probing does not panic")
     }
@@ -65,16 +76,17 @@ impl Probes {
 
 impl Drop for Probes {
     fn drop(&mut self) {
-        self.should_stop.store(true, Ordering::Relaxed);
+        self.orders.should_stop.store(true, Ordering::Relaxed);
     }
 }
 
-fn probe([near, far]: &[UdpSocket; 2], rtt: Duration, should_stop: &AtomicBool) -> io::Result<Probed> {
+fn probe([near, far]: &[UdpSocket; 2], rtt: Duration, orders: &Orders) -> io::Result<Probed> {
     for (socket, peer) in [(near, far), (far, near)] {
         socket.connect(peer.local_addr()?)?;
         socket.set_nonblocking(true)?;
     }
-    let (mut asked, mut echoed, mut starved, mut rtts) = (0, 0, 0, Vec::new());
+    let (mut asked, mut echoed, mut rtts) = (0, 0, Vec::new());
+    let (mut wakes, mut starved) = (0, 0);
     let mut serve_until = |deadline: u64| -> io::Result<()> {
         while let Some(left) = deadline.checked_sub(now()) {
             let left = Timespec::try_from(Duration::from_nanos(left)).map_err(io::Error::other)?;
@@ -91,16 +103,20 @@ fn probe([near, far]: &[UdpSocket; 2], rtt: Duration, should_stop: &AtomicBool) 
         }
         Ok(())
     };
-    while !should_stop.load(Ordering::Relaxed) {
+    while !orders.should_stop.load(Ordering::Relaxed) {
+        if orders.should_reset.swap(false, Ordering::Relaxed) {
+            (wakes, starved) = (0, 0);
+        }
         let next = now() + nanos(PERIOD);
         near.send(&now().to_be_bytes())?;
         asked += 1;
         serve_until(next)?;
+        wakes += 1;
         starved += u64::from(now() > next + nanos(WAKE_TOLERANCE));
     }
     serve_until(now() + nanos(rtt + GRACE))?;
     // Whichever way a probe was lost, it cost one datagram.
     let lost = u64::saturating_sub(asked, rtts.len() as u64);
-    let starved_percent = 100 * starved / asked.max(1);
+    let starved_percent = 100 * starved / u64::max(wakes, 1);
     Ok(Probed { rtt_s: Spread::of(rtts), sent: asked + echoed, lost, starved_percent })
 }
