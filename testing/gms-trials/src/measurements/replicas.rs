@@ -1,5 +1,5 @@
 //! `gms-bench replicas`: measures how soon identical replicas replace a killed voter, and whether
-//! they notice the kill as soon as a cluster with fixed seeds does.
+//! they notice the kill as soon as a cluster with fixed voters does.
 //!
 //! Two clusters of `gms run` stand side by side, and lose a voter in turn. The times come from the
 //! survivors' events about each view. Those events don't name the voters. So the benchmark asks the
@@ -53,7 +53,7 @@ pub(crate) struct ReplicasArgs {
 struct Samples {
     /// A view without the victim.
     noticed_s: Vec<f64>,
-    /// A view with three voters again. Fixed seeds have none.
+    /// A view with three voters again. Fixed voters have none.
     restored_s: Vec<f64>,
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn command(args: &ReplicasArgs) -> Result<(), Failure> {
         write_json(&args.out, "replicas.json", &raw)?;
     }
     let head =
-        ["members", "noticed: fixed seeds", "noticed: replicas", "voter replaced (slowest)", "baseline"];
+        ["members", "noticed: fixed voters", "noticed: replicas", "voter replaced (slowest)", "baseline"];
     print(&format!("Medians, from a voter's kill until every survivor knows.\n\n{}", table(&head, rows)))?;
     if slowest > MEMBER_TIMEOUT.as_secs_f64() {
         return Err(Failure::fault(format!("a replacement took {}, over one member timeout", time(slowest))));

@@ -23,8 +23,8 @@ use super::running::side_by_side;
 use super::systems;
 use crate::harness::args::{duration, program};
 use crate::harness::{
-    Burden, Failure, Interrupt, Machine, Members, Peer, Process, System, Ticks, Tools, create_out, drivers,
-    gms_or_default, myself, now, print, tell, write_file, write_json,
+    Burden, Carrier, Failure, Interrupt, Machine, Members, Peer, Process, System, Ticks, Tools, create_out,
+    drivers, gms_or_default, myself, now, print, tell, write_file, write_json,
 };
 
 const MEMBERS: usize = 10;
@@ -32,8 +32,6 @@ const MEMBERS: usize = 10;
 const WORKERS: [usize; 2] = [1, 6];
 /// The places whose hosts are lost, one after the other. None of them votes.
 const VICTIMS: [usize; 3] = [9, 8, 7];
-/// Two clusters give a system six samples of each time.
-const FEW_CLUSTERS: u8 = 2;
 /// How long the survivors get to remove a lost host.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// The time between the starts of two clusters. All at once would starve each other.
@@ -72,10 +70,10 @@ impl Detector {
         let flags = match self {
             Self::Local => "--profile=local",
             Self::Fast => "--profile=fast",
-            Self::Quic => "--transport=quic",
             _ => "",
         };
-        let mut cluster = systems::start_gms(gms, MEMBERS, interrupt, |place, common| {
+        let carrier = if self == Self::Quic { Carrier::Quic } else { Carrier::Udp };
+        let mut cluster = systems::start_gms(gms, carrier, MEMBERS, interrupt, |place, common| {
             if WORKERS.contains(&place) {
                 format!("lead job{place} {common} {flags} -- sh -c 'echo $$ >>job{place}; exec sleep 8d'")
             } else {
@@ -101,9 +99,12 @@ pub(crate) struct AccuracyArgs {
     /// How long mistakes are counted under each condition. fast runs alone, for a tenth of that
     #[arg(long = "for", default_value = "100s", value_parser = duration)]
     time: Duration,
-    /// Number of clusters for each of lan and local. The other systems get at most two
+    /// Number of clusters for each of lan and local
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(1..=50))]
     clusters: u8,
+    /// Number of clusters for each other system, but at most --clusters. Each gives three times
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=50))]
+    other_clusters: u8,
     /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -147,7 +148,7 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
         if matches!(system, Detector::Lan | Detector::Local) {
             args.clusters
         } else {
-            args.clusters.min(FEW_CLUSTERS)
+            args.clusters.min(args.other_clusters)
         }
     };
     // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.

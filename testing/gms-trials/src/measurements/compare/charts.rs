@@ -1,14 +1,14 @@
 //! Draws the SVG charts of `gms-bench compare`.
 //!
-//! Bar charts show how long each system takes to detect each fault. A scatter plot, the *curve*,
+//! Bar charts show how long each system takes to detect each fault, and what it costs. A scatter plot, the *curve*,
 //! shows the trade between idle traffic and detection time. In its labels, T is GMS's member
 //! timeout.
 
-use super::markdown::{Point, points};
+use super::markdown::{COSTS, Point, points};
 use super::report::{Report, Settings};
 use super::scenario::Scenario;
 use crate::harness::chart::{self, Dot, Entry, Panel};
-use crate::harness::{Carrier, System};
+use crate::harness::{Carrier, System, two_digits};
 
 /// Returns the file name and the SVG text of each chart that has data.
 pub(super) fn draw(report: &Report) -> Vec<(String, String)> {
@@ -24,6 +24,7 @@ pub(super) fn draw(report: &Report) -> Vec<(String, String)> {
         );
         let full = times(report, members, &all, is_readable);
         charts.extend(full.map(|svg| (format!("time-to-notice-{members}.svg"), svg)));
+        charts.extend(costs(report, members).map(|svg| (format!("idle-cost-{members}.svg"), svg)));
     }
     let points = points(report);
     if points.len() > 1 {
@@ -42,7 +43,9 @@ fn times(
     let panels = scenarios.iter().filter_map(|scenario| {
         let entry = |system: System| {
             let times = report.cell(members, *scenario, &system).times()?;
-            Some(Entry::new(system.name(), times, system.is_gms()))
+            let mut entry = Entry::new(system.name(), times, system.is_gms());
+            entry.label += plaintext_mark(report, members, *scenario, &system);
+            Some(entry)
         };
         let systems = report.systems(members, &[*scenario]).into_iter();
         let mut entries: Vec<Entry> = systems.filter(&is_shown).filter_map(entry).collect();
@@ -52,6 +55,32 @@ fn times(
     let panels: Vec<Panel> = panels.collect();
     let head = format!("Time until all survivors know, {members} members");
     (!panels.is_empty()).then(|| chart::bars(&head, &panels))
+}
+
+/// Draws the median idle costs, cheapest system first, with a panel for each kind.
+fn costs(report: &Report, members: usize) -> Option<String> {
+    let panels = COSTS.into_iter().filter_map(|(title, of)| {
+        let cost = |system| Some((report.cell(members, Scenario::Idle, &system).cost(of)?, system));
+        let mut costs =
+            Vec::from_iter(report.systems(members, &[Scenario::Idle]).into_iter().filter_map(cost));
+        costs.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let most = costs.last()?.0.max(f64::MIN_POSITIVE);
+        let entry = |(cost, system): (f64, System)| Entry {
+            name: system.name(),
+            // The panels have different units, so each bar is a share of its panel's longest.
+            seconds: [cost / most; 3],
+            label: two_digits(cost) + plaintext_mark(report, members, Scenario::Idle, &system),
+            is_ours: system.is_gms(),
+        };
+        Some(Panel { title: title.into(), entries: costs.into_iter().map(entry).collect() })
+    });
+    let panels = Vec::from_iter(panels);
+    (!panels.is_empty())
+        .then(|| chart::bars(&format!("What an idle member costs, {members} members"), &panels))
+}
+
+fn plaintext_mark(report: &Report, members: usize, scenario: Scenario, system: &System) -> &'static str {
+    if report.encrypted(members, &[scenario], system) { "" } else { ", not encrypted" }
 }
 
 /// Describes a scenario for readers who don't know its name.

@@ -4,18 +4,20 @@
 //! cost. Then come the *curve*, which sets traffic against detection time, and a list of the cases
 //! in which another system beats GMS.
 
-use super::outcome::{Idle, Noticed};
+use super::encryption;
+use super::outcome::{Idle, Noticed, Outcome, Run};
+use super::plan::distinct;
 use super::report::{Cell, Report};
 use super::scenario::Scenario;
-use crate::harness::{DASH, System, figure, table, time};
+use crate::harness::{DASH, Spread, System, table, time, two_digits};
 
-/// A cost of an idle member: its name, its value and its number of decimals.
-type Cost = (&'static str, fn(&Idle) -> Option<f64>, usize);
-const COSTS: [Cost; 4] = [
-    ("CPU ms/s", |idle| Some(idle.cpu_ms), 2),
-    ("packets/s", |idle| idle.packets, 1),
-    ("bytes/s", |idle| idle.bytes, 0),
-    ("RSS MiB", |idle| Some(idle.rss_mib), 1),
+/// A cost of an idle member: its name and its value.
+type Cost = (&'static str, fn(&Idle) -> Option<f64>);
+pub(super) const COSTS: [Cost; 4] = [
+    ("CPU ms/s", |idle| Some(idle.cpu_ms)),
+    ("packets/s", |idle| idle.packets),
+    ("bytes/s", |idle| idle.bytes),
+    ("RSS MiB", |idle| Some(idle.rss_mib)),
 ];
 
 /// Describes a run's detection time for the progress output.
@@ -27,6 +29,9 @@ pub(super) fn noticed(noticed: &Noticed) -> String {
             format!("noticed by {seen} of {} survivors only", noticed.survivors_s.len())
         }
     };
+    if let Some(seconds) = noticed.warned_s {
+        text.push_str(&format!(", warned after {}", time(seconds)));
+    }
     if let Some(views) = noticed.views {
         text.push_str(&format!(", {views} view{}", if views == 1 { "" } else { "s" }));
     }
@@ -45,6 +50,7 @@ pub(super) fn idle(idle: &Idle) -> String {
 /// The whole report.
 pub(super) fn render(report: &Report, charts: &[&str]) -> String {
     let mut text = report.machine.heading("GMS beside other membership systems") + &how(report);
+    text += &failures(report);
     for members in report.sizes() {
         text.extend([detection(report, members), loss(report, members), costs(report, members)]);
     }
@@ -67,15 +73,31 @@ fn how(report: &Report) -> String {
     )
 }
 
-/// A table under its heading, or nothing if it has no rows.
-fn section(title: &str, head: &[&str], rows: Vec<Vec<String>>) -> String {
-    if rows.is_empty() { String::new() } else { format!("\n## {title}\n\n{}", table(head, rows)) }
+fn failures(report: &Report) -> String {
+    let has_failed = |run: &&Run| match &run.outcome {
+        Outcome::Noticed(noticed) | Outcome::Curve { noticed, .. } => noticed.last_s.is_none(),
+        outcome => matches!(outcome, Outcome::Failed(_)),
+    };
+    format!("\nFailed runs: {} of {}.\n", report.runs.iter().filter(has_failed).count(), report.runs.len())
+}
+
+/// A table between its heading and a note, or nothing if it has no rows.
+fn section(title: &str, head: &[&str], rows: Vec<Vec<String>>, note: &str) -> String {
+    if rows.is_empty() { String::new() } else { format!("\n## {title}\n\n{}\n{note}", table(head, rows)) }
+}
+
+/// Says which of these systems ran without encryption.
+fn encryption_note(report: &Report, systems: &[System]) -> String {
+    if report.runs.iter().any(|run| run.system.encrypts() && !run.credentials) {
+        return "This report has runs without keys or certificates. In those, only QUIC encrypts.\n".into();
+    }
+    encryption::note(systems.iter().map(|system| (system.name(), system.encrypts())))
 }
 
 fn detection(report: &Report, members: usize) -> String {
     let scenarios: Vec<Scenario> = Scenario::all().filter(|s| s.has_victims()).collect();
     let cell = |cell: &Cell| {
-        let times = cell.times().map(|spread| format!("{} / {}", time(spread.median), time(spread.max)));
+        let times = cell.times().map(median_and_range);
         let mut text = times.unwrap_or_else(|| "never".into());
         if let Some(views) = cell.views.filter(|views| *views > 1) {
             text.push_str(&format!(", up to {views} views"));
@@ -89,8 +111,18 @@ fn detection(report: &Report, members: usize) -> String {
         }
         text
     };
-    let title = format!("Time until the last survivor knows, {members} members: median / largest");
+    let title = format!("Time until the last survivor knows, {members} members: median (range)");
     by_scenario(report, members, &title, &scenarios, cell)
+}
+
+/// Formats times as their median and range. A single time has no range.
+pub(super) fn median_and_range(Spread { count, min, median, max, .. }: Spread) -> String {
+    if count == 1 { time(median) } else { format!("{} ({} to {})", time(median), time(min), time(max)) }
+}
+
+/// Says what the cells of [`median_and_range`] show, for this many runs of each.
+pub(super) fn samples_text(runs: u32) -> String {
+    if runs == 1 { "One run of each".into() } else { format!("Medians and ranges of {runs} runs") }
 }
 
 fn name(report: &Report, scenario: Scenario) -> String {
@@ -121,26 +153,31 @@ fn by_scenario(
     scenarios: &[Scenario],
     result: impl Fn(&Cell) -> String,
 ) -> String {
-    let heads: Vec<String> = scenarios.iter().map(|scenario| name(report, *scenario)).collect();
+    let mut heads: Vec<String> = scenarios.iter().map(|scenario| name(report, *scenario)).collect();
+    let has_warnings = scenarios.contains(&Scenario::HostLoss);
+    heads.extend(has_warnings.then(|| "warning of a lost host".into()));
     let heads: Vec<&str> = ["system"].into_iter().chain(heads.iter().map(String::as_str)).collect();
     let rows = report.systems(members, scenarios).into_iter().map(|system| {
         let cells = scenarios.iter().map(|scenario| match report.cell(members, *scenario, &system) {
             Cell { runs: 0, .. } => DASH.into(),
-            cell => format!("{} ({} runs failed)", result(&cell), cell.failures()),
+            cell => cell.marked(result(&cell)),
         });
-        Vec::from_iter([system.name()].into_iter().chain(cells))
+        let warned = Spread::of(report.cell(members, Scenario::HostLoss, &system).warned_s);
+        let warned = has_warnings.then(|| warned.map_or_else(|| DASH.into(), median_and_range));
+        Vec::from_iter([system.name()].into_iter().chain(cells).chain(warned))
     });
-    section(title, &heads, rows.collect())
+    section(title, &heads, rows.collect(), &encryption_note(report, &report.systems(members, scenarios)))
 }
 
 fn costs(report: &Report, members: usize) -> String {
     let rows = report.systems(members, &[Scenario::Idle]).into_iter().map(|system| {
         let cell = report.cell(members, Scenario::Idle, &system);
-        let costs = COSTS.map(|(_, of, decimals)| figure(cell.cost(of), decimals));
-        [&[system.name()][..], &costs, &[cell.failures()]].concat()
+        let costs = COSTS.map(|(_, of)| cell.cost(of).map_or_else(|| DASH.into(), two_digits));
+        [&[cell.marked(system.name())][..], &costs].concat()
     });
-    let head = [&["system"][..], &COSTS.map(|(name, ..)| name), &["failed runs"]].concat();
-    section(&format!("Idle, {members} members, per member: medians"), &head, rows.collect())
+    let head = [&["system"][..], &COSTS.map(|(name, ..)| name)].concat();
+    let note = encryption_note(report, &report.systems(members, &[Scenario::Idle]));
+    section(&format!("Idle, {members} members, per member: medians"), &head, rows.collect(), &note)
 }
 
 /// One point of the curve.
@@ -152,7 +189,8 @@ pub(super) struct Point {
     pub(super) bytes: f64,
     /// Seconds to notice a lost host.
     pub(super) seconds: f64,
-    failures: String,
+    /// The system's name, marked if a run failed.
+    row: String,
 }
 
 /// The points of the curve, in the order of systems.
@@ -163,7 +201,7 @@ pub(super) fn points(report: &Report) -> Vec<Point> {
             let cell = report.cell(members, Scenario::Curve, &system);
             let bytes = cell.cost(|idle| idle.bytes);
             if let (Some(bytes), Some(times)) = (bytes, cell.times()) {
-                points.push(Point { system, bytes, seconds: times.median, failures: cell.failures() });
+                points.push(Point { row: cell.marked(system.name()), system, bytes, seconds: times.median });
             }
         }
     }
@@ -171,10 +209,11 @@ pub(super) fn points(report: &Report) -> Vec<Point> {
 }
 
 fn curve(report: &Report) -> String {
-    let row = |it: Point| vec![it.system.name(), format!("{:.0}", it.bytes), time(it.seconds), it.failures];
+    let row = |it: Point| vec![it.row, two_digits(it.bytes), time(it.seconds)];
     let rows = points(report).into_iter().map(row).collect();
-    let head = ["system", "bytes/s", "host lost", "failed runs"];
-    section("Bytes against time to notice a lost host: medians", &head, rows)
+    let head = ["system", "bytes/s", "host lost"];
+    let note = encryption_note(report, &distinct(points(report).into_iter().map(|point| point.system)));
+    section("Bytes against time to notice a lost host: medians", &head, rows, &note)
 }
 
 /// Lists the cases in which another system beats GMS with its defaults.

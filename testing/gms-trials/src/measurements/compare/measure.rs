@@ -6,8 +6,7 @@
 //! hit. Dropping a healthy member counts as a false report. Scenarios without victims measure idle
 //! cost, or false reports under packet loss.
 //!
-//! A *place* is a member's index. In GMS, the *seeds* are the voters, and the *coordinator* is their
-//! leader.
+//! A *place* is a member's index. In GMS, the *coordinator* is the leader of the voters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -36,6 +35,8 @@ pub(super) struct Manner {
     pub(super) settle: Duration,
     /// The same for chitchat.
     pub(super) settle_chitchat: Duration,
+    /// The same before a plain kill under GMS.
+    pub(super) settle_kill: Duration,
     /// How long an idle cluster is measured.
     pub(super) idle_for: Duration,
     /// The percentage of packets to drop in the loss scenarios.
@@ -45,8 +46,12 @@ pub(super) struct Manner {
 }
 
 impl Manner {
-    pub(super) fn settle_of(&self, system: &System) -> Duration {
-        if *system == System::Peer(Peer::Chitchat) { self.settle_chitchat } else { self.settle }
+    pub(super) fn settle_of(&self, scenario: Scenario, system: &System) -> Duration {
+        match system {
+            System::Peer(Peer::Chitchat) => self.settle_chitchat,
+            System::Gms(_) if scenario == Scenario::Crash => self.settle_kill,
+            _ => self.settle,
+        }
     }
 }
 
@@ -63,7 +68,7 @@ const FAULT_MAX: Duration = Duration::from_millis(500);
 /// How long a GMS member may hang before its watchdog kills it, in the scenario `hang-killed`.
 const HANG_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Starts a cluster, waits until it has formed, and lets it settle.
+/// Starts a cluster, and waits until it has formed.
 pub(super) fn set_up(
     scenario: Scenario,
     system: &System,
@@ -75,9 +80,7 @@ pub(super) fn set_up(
         ballast: if scenario.is_heavy() { usize::from(manner.ballast) << 30 } else { 0 },
         hang_timeout: (scenario == Scenario::HangKilled).then_some(HANG_TIMEOUT),
     };
-    let mut cluster = systems::start(tools, system, manner.members, burden, manner.in_lab, interrupt)?;
-    cluster.watch(manner.settle_of(system))?;
-    Ok(cluster)
+    systems::start(tools, system, manner.members, burden, manner.in_lab, interrupt)
 }
 
 /// Runs `scenario` on a cluster, and returns the measurements.
@@ -136,10 +139,14 @@ fn fault(cluster: &mut Members, scenario: Scenario, victims: &[usize]) -> Result
     let times: Vec<Option<u64>> = survivors.iter().map(|place| noticed_by(cluster, *place)).collect();
     let all = times.iter().copied().collect::<Option<Vec<u64>>>();
     let seconds = |nanos: u64| nanos as f64 / 1e9;
+    // Only GMS numbers its lists, and only GMS warns.
+    let can_warn = scenario == Scenario::HostLoss && newest_list(cluster).is_some_and(|it| it.view.is_some());
+    let detection = can_warn.then(|| cluster.detection(&survivors, victims[0], begun)).flatten();
     Ok(Noticed {
         victims: victims.len(),
         last_s: all.and_then(|times| times.into_iter().max()).map(seconds),
         survivors_s: times.iter().map(|time| time.map(seconds)).collect(),
+        warned_s: detection.map(|[warned, _]| warned.as_secs_f64()),
         views: survivors.iter().filter_map(|place| views(cluster.history(*place), begun, is_noticed)).max(),
         false_reports: lost_from_sight(cluster, &survivors, &survivors, begun).len(),
     })
@@ -161,7 +168,7 @@ fn coordinator(cluster: &Members) -> usize {
     newest_list(cluster).and_then(|line| cluster.place(line.coordinator?)).unwrap_or(0)
 }
 
-/// Chooses the victims of a scenario. A majority of the seeds always survives.
+/// Chooses the victims of a scenario. A majority of the voters always survives.
 fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
     let (last, in_charge) = (newest_list(cluster), coordinator(cluster));
     // Choose neighbours, the harder case when members watch each other in a ring. Use the view's
@@ -179,12 +186,12 @@ fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut 
         Scenario::CrashHeavy | Scenario::CrashDump => vec![cluster.size() - 1],
         _ => {
             let count = if scenario.is_several() { manner.victims } else { 1 };
-            let is_seed = |place: &usize| *place < seeds_among(cluster.size());
-            let seeds_may_go =
-                seeds_among(cluster.size()) / 2 - cluster.victims.iter().copied().filter(is_seed).count();
+            let is_voter = |place: &usize| *place < seeds_among(cluster.size());
+            let voters_may_go =
+                seeds_among(cluster.size()) / 2 - cluster.victims.iter().copied().filter(is_voter).count();
             let groups = others.windows(count.clamp(1, others.len()));
             let survivable: Vec<&[usize]> = groups
-                .filter(|group| group.iter().copied().filter(is_seed).count() <= seeds_may_go)
+                .filter(|group| group.iter().copied().filter(is_voter).count() <= voters_may_go)
                 .collect();
             survivable[chance.usize(..survivable.len())].to_vec()
         }

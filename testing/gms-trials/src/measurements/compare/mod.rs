@@ -9,6 +9,7 @@
 
 pub(crate) mod accuracy;
 mod charts;
+mod encryption;
 mod event_log;
 mod markdown;
 pub mod measure;
@@ -62,6 +63,9 @@ pub(crate) struct CompareArgs {
     /// Number of repetitions of each run
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) repeats: u16,
+    /// Number of repetitions of host-loss, whose times vary most. Default: --repeats
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub(crate) lost_hosts: Option<u16>,
     /// Number of members in each cluster
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(3..=200))]
     pub(crate) members: u8,
@@ -74,8 +78,8 @@ pub(crate) struct CompareArgs {
     /// Member timeout of GMS
     #[arg(long, default_value = "5s", value_parser = duration)]
     pub(crate) member_timeout: Duration,
-    /// How long a new cluster runs undisturbed before it is measured. Default: 10s, and 2m for
-    /// chitchat, which learns its timeout
+    /// How long a new cluster runs undisturbed before it is measured. Default: 10s, but 2m for
+    /// chitchat, which learns its timeout, and 3s before a kill under GMS
     #[arg(long, value_parser = duration)]
     pub(crate) settle: Option<Duration>,
     /// How long idle clusters are measured

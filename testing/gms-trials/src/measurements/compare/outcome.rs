@@ -16,6 +16,9 @@ pub struct Run {
     pub members: usize,
     /// Which repetition, from 1.
     pub repeat: usize,
+    /// Whether the members had a key or certificates. Reports without this field had none.
+    #[serde(default)]
+    pub credentials: bool,
     /// The result.
     pub outcome: Outcome,
 }
@@ -50,6 +53,9 @@ pub struct Noticed {
     pub survivors_s: Vec<Option<f64>>,
     /// The longest of those times. `None` if any survivor timed out.
     pub last_s: Option<f64>,
+    /// Seconds until the last survivor was warned of a lost host. Only GMS has early warnings.
+    #[serde(default)]
+    pub warned_s: Option<f64>,
     /// The most versions of the member list that a survivor went through, if the system numbers
     /// them.
     pub views: Option<u64>,

@@ -3,6 +3,9 @@
 //! Bad flags are rejected before anything starts. If the machine lacks network namespaces, memory
 //! or serf, the runs that need them are left out with a note.
 //!
+//! chitchat needs two minutes to settle, far longer than a run takes. If its clusters all fit the
+//! machine, they start first, and rest while the others are measured.
+//!
 //! The scenario `curve` plots traffic against detection time. It runs GMS at several values of T,
 //! the member timeout: how long a member may be silent.
 
@@ -32,8 +35,32 @@ const SETTLE: Duration = Duration::from_secs(10);
 /// cluster takes twice as long to notice a death as one of this age.
 const SETTLE_CHITCHAT: Duration = Duration::from_secs(120);
 
-/// One cluster: its system, and the numbers of the repetitions that it serves.
-pub(super) type Series = (System, Range<usize>);
+/// GMS detects a kill without any timer, so it needs only its connections. These runs can't share
+/// the machine, so a long rest would add up.
+const SETTLE_KILL: Duration = Duration::from_secs(3);
+
+/// One cluster, and the runs that it serves.
+#[derive(Clone, Debug)]
+pub(super) struct Series {
+    pub(super) scenario: Scenario,
+    pub(super) system: System,
+    /// The numbers of the repetitions.
+    pub(super) repeats: Range<usize>,
+}
+
+/// Clusters that run at once.
+pub(super) type Group = Vec<Series>;
+
+/// The order of all runs.
+#[derive(Debug)]
+pub(super) struct Schedule {
+    /// These groups run one after another, with nothing beside them.
+    pub(super) first: Vec<Group>,
+    /// Then these clusters start, and are measured last.
+    pub(super) resting: Group,
+    /// These groups run one after another while those clusters rest.
+    pub(super) meanwhile: Vec<Group>,
+}
 
 /// A checked plan.
 #[derive(Debug)]
@@ -46,6 +73,8 @@ pub(super) struct Plan {
     pub(super) scenarios: Vec<Scenario>,
     /// Repetitions.
     pub(super) repeats: usize,
+    /// Repetitions of the scenario `host-loss`.
+    pub(super) lost_hosts: usize,
     /// The parameters that all runs share.
     pub(super) manner: Manner,
     /// The member timeout of GMS.
@@ -95,6 +124,7 @@ impl Plan {
             in_lab: obstacle.is_none(),
             settle: quick(args.settle.unwrap_or(SETTLE), 2),
             settle_chitchat: quick(args.settle.unwrap_or(SETTLE_CHITCHAT), 2),
+            settle_kill: quick(args.settle.unwrap_or(SETTLE_KILL), 2),
             idle_for: quick(args.idle_for, 5),
             loss_percent: args.loss,
             loss_for: quick(args.loss_for, 15),
@@ -104,6 +134,7 @@ impl Plan {
             carriers: args.transports.clone(),
             scenarios,
             repeats: if args.quick { 1 } else { args.repeats.into() },
+            lost_hosts: if args.quick { 1 } else { args.lost_hosts.unwrap_or(args.repeats).into() },
             manner,
             member_timeout: args.member_timeout,
             seed: crate::harness::now(),
@@ -118,11 +149,14 @@ impl Plan {
         let rest = SETTLE_CHITCHAT.as_secs();
         if self.peers.contains(&Peer::Chitchat) {
             if self.manner.settle_chitchat > self.manner.settle {
-                self.notes.push(format!("chitchat rests for {rest} s, and so do the clusters beside it"));
+                self.notes.push(format!("chitchat rests for {rest} s or more"));
             } else if self.manner.settle_chitchat < SETTLE_CHITCHAT {
                 self.notes
                     .push(format!("chitchat has not settled: it detects failures sooner after {rest} s"));
             }
+        }
+        if self.scenarios.contains(&Scenario::Crash) && self.manner.settle_kill < self.manner.settle {
+            self.notes.push(format!("before a kill, GMS rests for only {} s", SETTLE_KILL.as_secs()));
         }
         let groups = Vec::from_iter(self.scenarios.iter().flat_map(|scenario| self.groups(*scenario)));
         if let Some(most @ 2..) = groups.iter().map(Vec::len).max() {
@@ -130,7 +164,7 @@ impl Plan {
                 "up to {most} clusters run side by side, unless a result takes only milliseconds"
             ));
         }
-        if let Some(most @ 2..) = groups.iter().flatten().map(|(_, repeats)| repeats.len()).max() {
+        if let Some(most @ 2..) = groups.iter().flatten().map(|series| series.repeats.len()).max() {
             self.notes.push(format!("a cluster serves up to {most} runs, and loses one member in each"));
         }
     }
@@ -149,47 +183,87 @@ impl Plan {
         distinct(tunings.into_iter().map(System::Gms).chain(peers.map(System::Peer)))
     }
 
-    /// The clusters of a scenario, in groups that run at once.
-    pub(super) fn groups(&self, scenario: Scenario) -> Vec<Vec<Series>> {
+    fn repeats_of(&self, scenario: Scenario) -> usize {
+        if scenario == Scenario::HostLoss { self.lost_hosts } else { self.repeats }
+    }
+
+    /// The clusters of a scenario.
+    fn clusters(&self, scenario: Scenario) -> Vec<Series> {
         let is_repeatable = matches!(scenario, Scenario::Crash | Scenario::Hang | Scenario::HostLoss);
         let runs = if is_repeatable { (self.manner.members / MEMBERS_PER_RUN).max(1) } else { 1 };
         let (mut systems, mut clusters) = (self.systems(scenario), Vec::new());
-        for first in (1..=self.repeats).step_by(runs) {
+        for first in (1..=self.repeats_of(scenario)).step_by(runs) {
             // Rotate, so that no system is always first.
             systems.rotate_left(1);
-            let end = (first + runs).min(self.repeats + 1);
-            clusters.extend(systems.iter().map(|system| (system.clone(), first..end)));
+            let repeats = first..(first + runs).min(self.repeats_of(scenario) + 1);
+            let series =
+                |system: &System| Series { scenario, system: system.clone(), repeats: repeats.clone() };
+            clusters.extend(systems.iter().map(series));
         }
-        // A run gets the machine to itself if its result is in milliseconds, if it needs much
-        // memory, or if clusters would share an interface.
-        let (alone, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|(system, _)| {
-            !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
+        clusters
+    }
+
+    /// A run gets the machine to itself if its result is in milliseconds, if it needs much memory,
+    /// or if clusters would share an interface.
+    fn runs_alone(&self, Series { scenario, system, .. }: &Series) -> bool {
+        !self.manner.in_lab || scenario.is_heavy() || (scenario.is_crash() && system.is_gms())
+    }
+
+    /// Whether a run only waits for a timeout, so that idle clusters beside it don't change its result.
+    fn only_waits(&self, series: &Series) -> bool {
+        series.scenario.has_victims() && !self.runs_alone(series)
+    }
+
+    /// The clusters that rest while others are measured. There are none if they would be too many.
+    fn resting(&self) -> Group {
+        let all = self.scenarios.iter().flat_map(|scenario| self.clusters(*scenario));
+        let is_slow = |it: &Series| self.manner.settle_of(it.scenario, &it.system) > self.manner.settle;
+        let slow = Vec::from_iter(all.filter(|series| is_slow(series) && self.only_waits(series)));
+        if slow.len() * self.manner.members <= MEMBERS_AT_ONCE { slow } else { Vec::new() }
+    }
+
+    /// The clusters of a scenario, except the resting ones, in groups that run at once.
+    fn groups(&self, scenario: Scenario) -> Vec<Group> {
+        let (mut clusters, resting) = (self.clusters(scenario), self.resting());
+        clusters.retain(|it| {
+            !resting.iter().any(|other| other.scenario == scenario && other.system == it.system)
         });
+        let (alone, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|it| self.runs_alone(it));
         let mut at_once = (MEMBERS_AT_ONCE / self.manner.members).max(1);
         // The CPU time of a wake-up depends on how busy the machine is.
         if matches!(scenario, Scenario::Idle | Scenario::Curve) {
-            at_once = at_once.min(systems.len());
+            at_once = at_once.min(self.systems(scenario).len());
         }
-        let others = others.chunks(at_once).map(<[Series]>::to_vec);
+        // Groups of equal size load the machine alike.
+        let size = others.len().div_ceil(others.len().div_ceil(at_once).max(1)).max(1);
+        let others = others.chunks(size).map(<[Series]>::to_vec);
         alone.into_iter().map(|series| vec![series]).chain(others).collect()
+    }
+
+    /// Puts all runs in order.
+    pub(super) fn schedule(&self) -> Schedule {
+        let resting = self.resting();
+        let groups = self.scenarios.iter().flat_map(|scenario| self.groups(*scenario));
+        let (meanwhile, first) = groups
+            .partition(|group: &Group| !resting.is_empty() && group.iter().all(|it| self.only_waits(it)));
+        Schedule { first, resting, meanwhile }
     }
 
     /// How many runs there are.
     pub(super) fn count(&self) -> u64 {
-        (self.scenarios.iter().map(|scenario| self.systems(*scenario).len()).sum::<usize>() * self.repeats)
-            as u64
+        self.scenarios.iter().map(|it| self.systems(*it).len() * self.repeats_of(*it)).sum::<usize>() as u64
     }
 
     /// How long all of it takes, roughly.
     pub(super) fn expected(&self) -> Duration {
-        let times = self.scenarios.iter().flat_map(|scenario| {
+        let of_series = |Series { scenario, system, repeats }: &Series| {
             let run = measure::expected(*scenario, &self.manner);
-            let time = move |(system, repeats): &Series| {
-                self.manner.settle_of(system) + run.mul_f64(repeats.len() as f64)
-            };
-            self.groups(*scenario).into_iter().filter_map(move |group| group.iter().map(time).max())
-        });
-        times.sum()
+            self.manner.settle_of(*scenario, system) + run.mul_f64(repeats.len() as f64)
+        };
+        let of_group = |group: &Group| group.iter().map(of_series).max().unwrap_or_default();
+        let Schedule { first, resting, meanwhile } = self.schedule();
+        first.iter().map(of_group).sum::<Duration>()
+            + of_group(&resting).max(meanwhile.iter().map(of_group).sum())
     }
 }
 
@@ -257,6 +331,8 @@ mod tests {
         };
         let mut plan = Plan::of(&args).unwrap();
         plan.manner.in_lab = true;
+        // On loopback, the plan has left out what needs namespaces.
+        plan.scenarios = Scenario::all().collect();
         plan
     }
 
@@ -266,7 +342,7 @@ mod tests {
             [("", [10, 120], false), ("--settle 3s", [3, 3], true), ("--quick", [2, 2], true)]
         {
             let plan = plan(flags);
-            let rest = |peer| plan.manner.settle_of(&System::Peer(peer)).as_secs();
+            let rest = |peer| plan.manner.settle_of(Scenario::Crash, &System::Peer(peer)).as_secs();
             assert_eq!([Peer::Foca, Peer::Chitchat].map(rest), seconds, "{flags}");
             assert_eq!(plan.notes.iter().any(|note| note.contains("has not settled")), warns, "{flags}");
         }
@@ -276,7 +352,7 @@ mod tests {
     fn only_large_clusters_serve_several_runs() {
         let repeats = |flags, scenario| {
             let clusters = plan(flags).groups(scenario).into_iter().flatten();
-            Vec::from_iter(clusters.filter(|it| it.0 == System::Peer(Peer::Foca)).map(|it| it.1))
+            Vec::from_iter(clusters.filter(|it| it.system == System::Peer(Peer::Foca)).map(|it| it.repeats))
         };
         assert_eq!(repeats("--repeats 2", Scenario::HostLoss), [1..2, 2..3]);
         assert_eq!(repeats("--repeats 7 --members 100", Scenario::HostLoss), [1..6, 6..8]);
@@ -286,9 +362,25 @@ mod tests {
     #[test]
     fn only_waiting_clusters_share_the_machine() {
         let sizes = |flags, scenario| Vec::from_iter(plan(flags).groups(scenario).iter().map(Vec::len));
-        assert_eq!(sizes("--repeats 2", Scenario::Crash), [1, 1, 1, 1, 4]);
+        assert_eq!(sizes("--repeats 2", Scenario::Crash), [1, 1, 1, 1, 2]);
         assert_eq!(sizes("", Scenario::HostLoss), [20]);
         assert_eq!(sizes("--repeats 2", Scenario::Idle), [4, 4]);
-        assert_eq!(sizes("--members 100", Scenario::HostLoss), [3, 1]);
+        assert_eq!(sizes("--members 100", Scenario::HostLoss), [2, 2]);
+    }
+
+    #[test]
+    fn chitchat_rests_while_the_others_wait() {
+        let mut plan = plan("--lost-hosts 20");
+        plan.scenarios = vec![Scenario::Crash, Scenario::HostLoss];
+        let Schedule { first, resting, meanwhile } = plan.schedule();
+        let sizes = |groups: &[Group]| Vec::from_iter(groups.iter().map(Vec::len));
+        // The kills under GMS have the machine to themselves.
+        assert_eq!((sizes(&first), resting.len(), sizes(&meanwhile)), (vec![1; 10], 25, vec![5, 30, 30]));
+        assert!(resting.iter().all(|series| series.system == System::Peer(Peer::Chitchat)));
+        assert_eq!(plan.count(), 100);
+
+        plan.lost_hosts = 30;
+        let Schedule { resting, meanwhile, .. } = plan.schedule();
+        assert!(resting.is_empty() && meanwhile.is_empty(), "350 members are too many to rest");
     }
 }

@@ -11,13 +11,14 @@ use fastrand::Rng;
 use gms_core::clock;
 use rustix::process::Signal;
 
+use super::markdown::{median_and_range, samples_text};
 use super::plan::require_lab;
 use super::running::side_by_side;
 use super::systems::{self, Format};
 use crate::harness::args::program;
 use crate::harness::{
-    Burden, Failure, Hosts, Interrupt, Machine, Members, Peer, Spread, System, Tools, create_out, myself,
-    name, now, print, raise_descriptors, table, tell, time, write_json,
+    Burden, Carrier, Failure, Hosts, Interrupt, Machine, Members, Peer, Spread, System, Tools, create_out,
+    myself, name, now, print, raise_descriptors, table, tell, two_digits, write_json,
 };
 
 /// The index of the host that runs the script. Neither it nor a victim votes: they are the last two.
@@ -53,7 +54,9 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     let size = usize::from(args.members);
     let start = |format: &Format| match format {
         Format::Serf => start_serf(systems::lab(args.gms.clone(), size, &interrupt)?, size, Some(FOLLOWER)),
-        _ => systems::start_gms(args.gms.clone(), size, &interrupt, |_, common| format!("run {common}")),
+        _ => systems::start_gms(args.gms.clone(), Carrier::Udp, size, &interrupt, |_, common| {
+            format!("run {common}")
+        }),
     };
     let (mut samples, mut chance) = ([Vec::new(), Vec::new()], Rng::with_seed(now()));
     for repeat in 1..=args.repeats {
@@ -70,14 +73,18 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     write_json(&args.out, &file, &serde_json::json!({ "gms": samples[0], "serf": samples[1] }))?;
     let rows = ["a kill", "a lost host"].into_iter().enumerate().map(|(index, fault)| {
         let spread = |all: &Vec<[f64; 2]>| Spread::of(all.iter().map(|it| it[index])).expect("it ran once");
-        let cell = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
         let [gms, serf] = samples.each_ref().map(spread);
-        [fault.to_owned(), cell(gms), cell(serf), format!("{:.1}", serf.median / gms.median)]
+        [
+            fault.to_owned(),
+            median_and_range(gms),
+            median_and_range(serf),
+            two_digits(serf.median / gms.median),
+        ]
     });
     print(&format!(
-        "{}Medians and ranges of {} runs, among {size} members with default settings.\n\n{}",
+        "{}{}, among {size} members with default settings. GMS and serf each had a key.\n\n{}",
         machine.heading("Time until a follower's program starts"),
-        args.repeats,
+        samples_text(args.repeats.into()),
         table(&["after", "`gms members --watch`", "serf's event handler", "serf / GMS"], rows),
     ))
 }

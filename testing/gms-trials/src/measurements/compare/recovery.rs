@@ -14,6 +14,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use rustix::process::Signal;
 
+use super::markdown::{median_and_range, samples_text};
 use super::plan::require_lab;
 use super::reaction::serf_words;
 use super::running::side_by_side;
@@ -21,7 +22,7 @@ use super::systems::{self, Format};
 use crate::harness::args::{duration, program};
 use crate::harness::{
     Carrier, DASH, Failure, Hosts, Interrupt, Line, Machine, Members, Peer, SELDOM, Spread, create_out,
-    gms_or_default, name, nanos, now, print, raise_descriptors, table, tell, time, write_json,
+    gms_or_default, name, nanos, now, print, raise_descriptors, secure_flags, table, tell, write_json,
 };
 
 const MEMBERS: usize = 10;
@@ -35,11 +36,12 @@ const REST: Duration = Duration::from_secs(8);
 const SERF_RETRY: Duration = Duration::from_secs(30);
 /// How long a zone is cut off. That is just enough for a removal.
 const OUTAGE: Duration = Duration::from_secs(8);
-/// Release 0.1.8 waits for up to two minutes after a third outage.
+/// An older build may wait for up to two minutes after a third outage.
 const PATIENCE: Duration = Duration::from_secs(180);
 
 const MEMBERS_ONLY: &str = "members only";
-const SEEDS: &str = "fixed seeds";
+/// The name in `recovery.json` of a cluster with fixed voters.
+const FIXED: &str = "fixed seeds";
 const SERF: &str = "serf";
 
 const START: &str = "a cold start";
@@ -71,6 +73,9 @@ pub(crate) struct RecoveryArgs {
     /// Measure only a zone's repeated outages and the start, over both transports
     #[arg(long)]
     outages: bool,
+    /// Leave out the kill of a single member, and the cold start with fixed voters
+    #[arg(long)]
+    no_kill: bool,
     /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -116,13 +121,14 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     }
     write_json(&args.out, "recovery.json", &seconds)?;
     print(&format!(
-        "{}Time until every list is right, among {MEMBERS} members with default settings: medians and ranges \
-         of {} runs for each fault. The partition lasts {:?}, and a zone's outage {OUTAGE:?}. Their rows time the \
-         serving list, as do those that lose half of the members or more.\n\n{}",
+        "{}The partition lasts {:?}, and a zone's outage {OUTAGE:?}. Their rows time the serving list, as do \
+         those that lose half of the members or more.\n\n\
+         {}: the time until every list is right, among {MEMBERS} members with default settings.\n\n{}\n\
+         All traffic was encrypted.\n",
         machine.heading("Members only, beside serf"),
-        args.repeats,
         args.partition,
-        table(&["after", MEMBERS_ONLY, SERF, SEEDS], rows(&seconds)),
+        samples_text(args.repeats),
+        table(&["after", MEMBERS_ONLY, SERF, "fixed voters"], rows(&seconds)),
     ))
 }
 
@@ -139,15 +145,17 @@ fn groups(args: &RecoveryArgs) -> Vec<(&'static str, Vec<Sample>)> {
         }
         samples
     };
-    let [members, serf, seeds] = [MEMBERS_ONLY, SERF, SEEDS].map(|system| (system, Carrier::Udp));
-    let [members_quic, seeds_quic] = [MEMBERS_ONLY, SEEDS].map(|system| (system, Carrier::Quic));
+    let [members, serf, fixed] = [MEMBERS_ONLY, SERF, FIXED].map(|system| (system, Carrier::Udp));
+    let [members_quic, fixed_quic] = [MEMBERS_ONLY, FIXED].map(|system| (system, Carrier::Quic));
     let (mut groups, wants_all) = (Vec::new(), !args.mass_losses && !args.outages);
     if wants_all || args.mass_losses {
         groups.push(("mass losses", group(&MASS_LOSSES, &[members, serf], args.repeats, 1)));
     }
-    if wants_all {
+    if wants_all && !args.no_kill {
         // A kill takes milliseconds, so no recovery may run beside it.
-        groups.push(("single kills", group(&[KILL], &[members, serf, seeds], args.repeats, 1)));
+        groups.push(("single kills", group(&[KILL], &[members, serf, fixed], args.repeats, 1)));
+    }
+    if wants_all {
         let losses = group(&[HEALING, VOTERS_KILLED], &[members, serf], args.repeats, 1);
         groups.push(("partitions and lost voters", losses));
     }
@@ -155,8 +163,8 @@ fn groups(args: &RecoveryArgs) -> Vec<(&'static str, Vec<Sample>)> {
         // A quick start is bound by the CPU, so few clusters run beside it, and those are idle.
         let starts = || group(&[LONE_START], &[serf, members, members_quic], 1, 3);
         groups.extend((0..args.repeats).map(|_| ("a start of each system", starts())));
-        let systems = [members, members_quic, serf, seeds, seeds_quic];
-        groups.push(("repeated outages", group(&[THIRD_OUTAGE], &systems, args.repeats, 3)));
+        let systems = [members, members_quic, serf, fixed, fixed_quic];
+        groups.push(("repeated outages", group(&[THIRD_OUTAGE], &systems, args.repeats, 1)));
     }
     groups
 }
@@ -167,15 +175,14 @@ fn row_name(case: &str, transport: Carrier) -> String {
 
 fn rows(seconds: &Seconds) -> impl Iterator<Item = [String; 4]> {
     let cell = |row: &str, system: &str| {
-        let text = |it: Spread| format!("{} ({} to {})", time(it.median), time(it.min), time(it.max));
-        seconds[row].get(system).cloned().and_then(Spread::of).map_or_else(|| DASH.into(), text)
+        seconds[row].get(system).cloned().and_then(Spread::of).map_or_else(|| DASH.into(), median_and_range)
     };
     let cases =
         [START, LONE_START, KILL, VOTERS_KILLED, HEALING, THIRD_OUTAGE].into_iter().chain(MASS_LOSSES);
     let rows = cases.flat_map(|case| Carrier::ALL.map(|transport| (case, row_name(case, transport))));
     // Serf has one transport, so both rows show the same runs of it.
     rows.filter(|(_, row)| seconds.contains_key(row))
-        .map(move |(case, row)| [row.clone(), cell(&row, MEMBERS_ONLY), cell(case, SERF), cell(&row, SEEDS)])
+        .map(move |(case, row)| [row.clone(), cell(&row, MEMBERS_ONLY), cell(case, SERF), cell(&row, FIXED)])
 }
 
 impl Sample {
@@ -184,12 +191,6 @@ impl Sample {
         interrupt.check()?;
         let spare_hosts = if self.fault == REPLACED { BACKENDS } else { 0 };
         let mut hosts = systems::lab(args.gms.clone(), self.size() + spare_hosts, interrupt)?;
-        if self.transport == Carrier::Udp {
-            hosts.gms(0, &["keygen", "--out=gms.key"])?;
-        } else {
-            hosts.gms(0, &["certs", "ca", "--out=."])?;
-            hosts.gms(0, &["certs", "member", "all", "--cluster=bench", "--ca=.", "--out=."])?;
-        }
         hosts.has_replicas = self.system == MEMBERS_ONLY;
         self.started_at.store(now(), Ordering::Relaxed);
         let first = if self.system == SERF { 1 } else { self.size() };
@@ -219,7 +220,7 @@ impl Sample {
     fn words(&self, hosts: &Hosts, place: usize) -> Result<Vec<OsString>, Failure> {
         let (listed, mode) = match self.system {
             SERF => return serf_words(hosts, place),
-            SEEDS => (VOTERS, ""),
+            FIXED => (VOTERS, ""),
             _ if self.fault == REPLACED && place == BALANCER => {
                 (hosts.setup.hosts, "--members-only --voters=0")
             }
@@ -227,18 +228,14 @@ impl Sample {
         };
         // The member list keeps a silent half for a while, so only the serving list shows these faults.
         let filter = if self.is_cut() || MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
-        let security = if self.transport == Carrier::Udp {
-            "--key=gms.key"
-        } else {
-            "--transport=quic --tls-ca=ca.pem --tls-cert=all.pem --tls-key=all.key"
-        };
+        let security = secure_flags(self.transport);
         let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
         let socket = name(place) + ".sock";
         // The member becomes the follower's parent, so both end together.
         let line = format!(
             "./gms-bench tethered sh -c 'until [ -S {socket} ]; do sleep 0.05; done
                 exec ./gms members --watch {filter} --json --at unix:{socket}' &
-            exec ./gms run {security} --cluster=bench --http={http} --socket={socket} {flags} {mode} >&2"
+            exec ./gms run {security} --http={http} --socket={socket} {flags} {mode} >&2"
         );
         Ok(vec!["sh".into(), "-c".into(), line.into()])
     }

@@ -132,6 +132,14 @@ impl Report {
         systems
     }
 
+    /// Whether a system encrypted its traffic in all its runs with this size and these scenarios.
+    pub(super) fn encrypted(&self, members: usize, scenarios: &[Scenario], system: &System) -> bool {
+        // QUIC encrypts even without certificates.
+        let is_quic = matches!(system, System::Gms(tuning) if tuning.carrier != Carrier::Udp);
+        let runs = self.runs.iter().filter(|run| run.members == members && scenarios.contains(&run.scenario));
+        is_quic || runs.filter(|run| run.system == *system).all(|run| run.credentials)
+    }
+
     /// Sums up the runs with this cluster size, scenario and system.
     pub(super) fn cell(&self, members: usize, scenario: Scenario, system: &System) -> Cell {
         let mut cell = Cell::default();
@@ -147,6 +155,8 @@ pub(super) struct Cell {
     pub(super) runs: usize,
     /// The last survivor's detection time in seconds, for each run in which all detected the fault.
     pub(super) last_s: Vec<f64>,
+    /// The same for the early warning of a lost host.
+    pub(super) warned_s: Vec<f64>,
     /// The number of runs in which a survivor missed the fault.
     pub(super) unnoticed: usize,
     /// Runs that failed.
@@ -170,6 +180,7 @@ impl Cell {
                     Some(seconds) => self.last_s.push(seconds),
                     None => self.unnoticed += 1,
                 }
+                self.warned_s.extend(noticed.warned_s);
                 self.views = self.views.max(noticed.views);
                 self.false_reports += noticed.false_reports;
             }
@@ -192,8 +203,11 @@ impl Cell {
         median(self.idle.iter().filter_map(of))
     }
 
-    /// How many of the runs have no result, such as `0 of 3`.
-    pub(super) fn failures(&self) -> String {
-        format!("{} of {}", self.failed + self.unnoticed, self.runs)
+    /// Adds to `text` how many of the runs have no result, if any.
+    pub(super) fn marked(&self, text: String) -> String {
+        match self.failed + self.unnoticed {
+            0 => text,
+            failed => format!("{text} (**{failed} of {} failed**)", self.runs),
+        }
     }
 }

@@ -10,8 +10,8 @@ use super::event_log::EventLog;
 use super::serf_log::SerfLog;
 use crate::harness::member::News;
 use crate::harness::{
-    Burden, Failure, Hosts, Interrupt, Line, Members, Peer, Reader, Setup, System, Tools, name, read_news,
-    seeds_among,
+    Burden, Carrier, Failure, Hosts, Interrupt, Line, Members, Peer, Reader, Setup, System, Tools, name,
+    read_news, secure_flags, seeds_among, write_credentials,
 };
 
 /// What the members of a cluster print.
@@ -68,11 +68,13 @@ pub(super) fn start(
 ) -> Result<Members, Failure> {
     // The zero timeout is unused: these members get theirs from `system`.
     let setup = Setup { bench: tools.bench.clone(), in_lab, ..Setup::without_gms(size, Duration::ZERO)? };
-    // GMS's seeds are its voters, and start the cluster together. In other systems, all members
+    // In GMS, the seeds are the voters, and start the cluster together. In other systems, all members
     // join the first one.
     let seeds = if system.is_gms() { seeds_among(size) } else { 1 };
     let format = if *system == System::Peer(Peer::Serf) { Format::Serf } else { Format::Lines };
-    Members::launch(Hosts::new(setup, interrupt.clone())?, size, seeds, format.readers(), |hosts, place| {
+    let hosts = Hosts::new(setup, interrupt.clone())?;
+    write_credentials(hosts.folder.path())?;
+    Members::launch(hosts, size, seeds, format.readers(), |hosts, place| {
         // Only the last member allocates extra memory. It is the victim when a large process
         // crashes.
         let burden = Burden { ballast: if place + 1 == size { burden.ballast } else { 0 }, ..burden };
@@ -83,23 +85,27 @@ pub(super) fn start(
     })
 }
 
-/// Makes `size` hosts, each with a network namespace.
+/// Makes `size` hosts, each with a network namespace, and credentials for GMS.
 pub(super) fn lab(gms: Option<PathBuf>, size: usize, interrupt: &Interrupt) -> Result<Hosts, Failure> {
-    Hosts::new(Setup { in_lab: true, ..Setup::on_loopback(gms, size, Duration::ZERO)? }, interrupt.clone())
+    let setup = Setup { in_lab: true, ..Setup::on_loopback(gms, size, Duration::ZERO)? };
+    let hosts = Hosts::new(setup, interrupt.clone())?;
+    write_credentials(hosts.folder.path())?;
+    Ok(hosts)
 }
 
 /// Starts the program `gms` on `size` hosts. `arguments` gets a place and the flags that it
 /// needs, and returns all its arguments as text for `sh`.
 pub(super) fn start_gms(
     gms: Option<PathBuf>,
+    carrier: Carrier,
     size: usize,
     interrupt: &Interrupt,
     arguments: impl Fn(usize, &str) -> String,
 ) -> Result<Members, Failure> {
     let seeds = seeds_among(size);
     Members::launch(lab(gms, size, interrupt)?, size, seeds, Format::Events.readers(), |hosts, place| {
-        let common =
-            hosts.member_flags(place, seeds).join(" ") + " --json --no-evidence --with-quiet --insecure";
+        let (flags, security) = (hosts.member_flags(place, seeds).join(" "), secure_flags(carrier));
+        let common = format!("{flags} {security} --json --no-evidence --with-quiet");
         // `gms lead` prints its events to standard error.
         let line = format!("exec ./gms {} 2>&1", arguments(place, &common));
         Ok(vec!["sh".into(), "-c".into(), line.into()])

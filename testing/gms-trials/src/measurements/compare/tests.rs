@@ -14,7 +14,14 @@ fn gms() -> System {
 }
 
 fn noticed(last_s: Option<f64>, views: Option<u64>) -> Noticed {
-    Noticed { victims: 1, survivors_s: vec![last_s, Some(0.001)], last_s, views, false_reports: 0 }
+    Noticed {
+        victims: 1,
+        survivors_s: vec![last_s, Some(0.001)],
+        last_s,
+        warned_s: None,
+        views,
+        false_reports: 0,
+    }
 }
 
 fn idle(cpu_ms: f64, bytes: f64) -> Idle {
@@ -24,10 +31,15 @@ fn idle(cpu_ms: f64, bytes: f64) -> Idle {
 fn report() -> Report {
     let serf = System::Peer(Peer::Serf);
     let lean = System::Gms(Tuning::lean(std::time::Duration::from_millis(3330)));
-    let run = |scenario, system: &System, repeat, outcome| {
-        let system = system.clone();
-        Run { scenario, system, members: 10, repeat, outcome }
+    let run = |scenario, system: &System, repeat, outcome| Run {
+        scenario,
+        system: system.clone(),
+        members: 10,
+        repeat,
+        credentials: system.encrypts(),
+        outcome,
     };
+    let warned = Noticed { warned_s: Some(1.09), ..noticed(Some(6.8), Some(1)) };
     let unharmed = Watched { false_reports: 0, members_reported: 0 };
     Report {
         format: FORMAT,
@@ -55,10 +67,11 @@ fn report() -> Report {
             run(Scenario::Crash, &gms(), 2, Outcome::Noticed(noticed(Some(0.0302), Some(2)))),
             run(Scenario::Crash, &serf, 1, Outcome::Noticed(noticed(Some(5.5), None))),
             run(Scenario::Crash, &serf, 2, Outcome::Noticed(noticed(None, None))),
-            run(Scenario::HostLoss, &gms(), 1, Outcome::Noticed(noticed(Some(6.8), Some(1)))),
+            run(Scenario::HostLoss, &gms(), 1, Outcome::Noticed(warned)),
             run(Scenario::HostLoss, &serf, 1, Outcome::Noticed(noticed(Some(5.5), None))),
             run(Scenario::Idle, &gms(), 1, Outcome::Idle(idle(0.5, 711.0))),
             run(Scenario::Idle, &serf, 1, Outcome::Idle(idle(1.9, 314.0))),
+            run(Scenario::Idle, &System::Peer(Peer::Foca), 1, Outcome::Idle(idle(0.58, 157.0))),
             run(Scenario::Idle, &lean, 1, Outcome::Idle(idle(0.4, 310.0))),
             run(Scenario::LossAll, &gms(), 1, Outcome::Watched(unharmed)),
             run(Scenario::LossAll, &serf, 1, Outcome::Failed("no".into())),
@@ -79,31 +92,40 @@ GMS has a member timeout (T) of 5 s, and other systems have the defaults that th
 
 Note: left out: serf: no.
 
-## Time until the last survivor knows, 10 members: median / largest
+Failed runs: 2 of 12.
 
-| system | crash | host-loss |
-| --- | --- | --- |
-| gms | 20.1 ms / 30.2 ms, up to 2 views (0 of 2 runs failed) | 6.80 s / 6.80 s (0 of 1 runs failed) |
-| serf | 5.50 s / 5.50 s, 1 not noticed (1 of 2 runs failed) | 5.50 s / 5.50 s (0 of 1 runs failed) |
+## Time until the last survivor knows, 10 members: median (range)
+
+| system | crash | host-loss | warning of a lost host |
+| --- | --- | --- | --- |
+| gms | 20 ms (10 ms to 30 ms), up to 2 views | 6.8 s | 1.1 s |
+| serf | 5.5 s, 1 not noticed (**1 of 2 failed**) | 5.5 s | – |
+
+All traffic was encrypted.
 
 ## 20 % loss for 120 s, 10 members: how often a member stopped seeing a healthy one, in all runs
 
 | system | loss-all |
 | --- | --- |
-| gms | 0 (0 of 1 runs failed) |
-| serf | unknown (1 of 1 runs failed) |
+| gms | 0 |
+| serf | unknown (**1 of 1 failed**) |
+
+All traffic was encrypted.
 
 ## Idle, 10 members, per member: medians
 
-| system | CPU ms/s | packets/s | bytes/s | RSS MiB | failed runs |
-| --- | --- | --- | --- | --- | --- |
-| gms | 0.50 | 9.0 | 711 | 5.6 | 0 of 1 |
-| gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 | 0 of 1 |
-| serf | 1.90 | 9.0 | 314 | 5.6 | 0 of 1 |
+| system | CPU ms/s | packets/s | bytes/s | RSS MiB |
+| --- | --- | --- | --- | --- |
+| gms | 0.50 | 9.0 | 710 | 5.6 |
+| gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 |
+| foca | 0.58 | 9.0 | 160 | 5.6 |
+| serf | 1.9 | 9.0 | 310 | 5.6 |
+
+Without encryption: foca. The others encrypted their traffic.
 
 ## Where others do better than `gms`
 
-- host-loss, 10 members, time: serf 5.50 s, gms 6.80 s
+- host-loss, 10 members, time: serf 5.5 s, gms 6.8 s
 
 ![a chart](a-chart.svg)
 ";
@@ -126,10 +148,13 @@ fn a_report_is_the_same_after_it_was_written_and_read() {
 fn charts_show_every_scenario_that_was_run() {
     let charts = charts::draw(&report());
     let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
-    assert_eq!(names, ["at-a-glance-10.svg", "time-to-notice-10.svg"]);
-    for (name, svg) in &charts {
+    assert_eq!(names, ["at-a-glance-10.svg", "time-to-notice-10.svg", "idle-cost-10.svg"]);
+    for label in [">bytes/s<", ">710<", ">160, not encrypted<"] {
+        assert!(charts[2].1.contains(label), "{label}");
+    }
+    for (name, svg) in &charts[..2] {
         for label in
-            ["One process is killed", "drops off the network", ">gms<", ">serf<", ">20.1 ms<", ">5.50 s<"]
+            ["One process is killed", "drops off the network", ">gms<", ">serf<", ">20 ms<", ">5.5 s<"]
         {
             assert!(svg.contains(label), "{name}: {label}");
         }
@@ -172,6 +197,11 @@ fn reports_of_earlier_releases_open_whole() {
         let report = Report::read(file.as_ref()).unwrap();
         let stored = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
         assert_kept(&stored, &serde_json::to_value(&report).unwrap());
-        assert!(markdown::render(&report, &[]).contains(row), "{release}");
+        let text = markdown::render(&report, &[]);
+        assert!(text.contains(row), "{release}");
+        // Those runs had no keys.
+        let notes = Vec::from_iter(text.lines().filter(|line| line.contains("encrypt")));
+        let admits_it = |note: &&str| note.starts_with("This report has runs without keys");
+        assert!(!notes.is_empty() && notes.iter().all(admits_it), "{release}: {notes:?}");
     }
 }

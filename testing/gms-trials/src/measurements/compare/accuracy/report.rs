@@ -4,7 +4,8 @@ use clap::ValueEnum as _;
 
 use super::{Condition, Detector, MEMBERS, Measured, PATIENCE, Trial};
 use crate::harness::chart::{Entry, Panel, ranges};
-use crate::harness::{DASH, Spread, table, time};
+use crate::harness::{DASH, Peer, Spread, table, time, two_digits};
+use crate::measurements::compare::encryption;
 
 pub(super) const TITLE: &str = "Speed against mistakes";
 
@@ -39,7 +40,7 @@ fn row(trials: &[Trial], system: Detector, condition: Option<Condition>) -> Opti
         only_gms(warned),
         removed,
         format!("{} of {}", total.detections.iter().flatten().count(), total.detections.len()),
-        format!("{:.2}", total.member_hours),
+        two_digits(total.member_hours),
         only_gms(total.false_warnings.to_string()),
         total.removals.to_string(),
         only_gms(total.stopped_jobs.to_string()),
@@ -65,17 +66,20 @@ pub(super) fn markdown(trials: &[Trial]) -> String {
     });
     let busy = trials.iter().flat_map(|trial| &trial.outcome).map(|it| it.busy_percent).max().unwrap_or(0);
     let failed = trials.iter().filter(|trial| trial.outcome.is_err()).count();
+    let systems =
+        Detector::value_variants().iter().filter(|it| trials.iter().any(|trial| trial.system == **it));
     // A few rows of GMS alone need no picture.
     let has_peers = trials.iter().any(|trial| trial.system.peer().is_some());
     let chart = if has_peers { format!("![{TITLE}](accuracy.svg)\n\n") } else { String::new() };
     format!(
         "Each cluster has {MEMBERS} members. Times are medians, from the loss of a host until the last healthy \
          member knows. They cover the losses that all of those noticed within {} s. Only GMS reports \
-         warnings and runs jobs. The machine was up to {busy} % busy, and {failed} of {} trials failed.\n\n\
-         {chart}{}",
+         warnings and runs jobs.\n\n{chart}{}\n{}\n\
+         The machine was up to {busy} % busy, and {failed} of {} trials failed.\n",
         PATIENCE.as_secs(),
-        trials.len(),
         table(&head, rows),
+        encryption::note(systems.map(|it| (it.to_string(), it.peer().is_none_or(Peer::encrypts)))),
+        trials.len(),
     )
 }
 
@@ -89,7 +93,7 @@ pub(super) fn chart(trials: &[Trial]) -> String {
             for (verb, spread, mistakes) in [warning, ("removes", removed, total.removals)] {
                 let Some(spread) = spread else { continue };
                 let mut entry = Entry::new(format!("{system} {verb}"), spread, is_ours);
-                entry.label += &format!(", {mistakes} false in {:.2} h", total.member_hours);
+                entry.label += &format!(", {mistakes} false in {} h", two_digits(total.member_hours));
                 entries.push(entry);
             }
         }
@@ -118,14 +122,16 @@ mod tests {
             trial(Detector::Lan, Condition::Loss0, 1, Some([1.0, 6.0])),
             trial(Detector::Lan, Condition::Pauses, 2, None),
             trial(Detector::Serf, Condition::Pauses, 4, Some([7.0, 7.0])),
+            trial(Detector::Foca, Condition::Pauses, 0, None),
             Trial { system: Detector::Lan, condition: Condition::Loss5, outcome: Err("no cluster".into()) },
         ];
         let text = markdown(&trials) + &chart(&trials);
         for part in [
-            "| **all** | GMS 5 s | 1.00 s | 6.00 s | 1 of 2 | 1.00 | 0 | 3 | 0 |",
-            "| paused members | serf | – | 7.00 s | 1 of 1 | 0.50 | – | 4 | – |",
-            "1 of 4 trials failed",
-            ">7.00 s, 4 false in 0.50 h<",
+            "| **all** | GMS 5 s | 1.0 s | 6.0 s | 1 of 2 | 1.0 | 0 | 3 | 0 |",
+            "| paused members | serf | – | 7.0 s | 1 of 1 | 0.50 | – | 4 | – |",
+            "1 of 5 trials failed",
+            "Without encryption: foca. The others",
+            ">7.0 s, 4 false in 0.50 h<",
         ] {
             assert!(text.contains(part), "{part}: {text}");
         }

@@ -47,16 +47,24 @@ pub(super) struct Round {
 pub(super) struct Cell {
     pub(super) spread: Spread,
     overlaps: usize,
+    /// The rounds without a takeover.
+    failed: usize,
 }
 
 /// Stands for a takeover that never came, so that it counts in the median.
 const NEVER_MS: f64 = f64::MAX;
 const LEGEND: &str = "† The old program still ran when the new one began, in at least one round.";
+const ENCRYPTION: &str = "GMS had a key. The other systems ran without encryption.";
 
 impl Cell {
-    /// Formats the median, with a dagger if there was an overlap (see [`LEGEND`]).
+    /// Formats the median, with a dagger if there was an overlap (see [`LEGEND`]), and any failures.
     pub(super) fn text(&self) -> String {
-        time(self.spread.median) + if self.overlaps > 0 { " †" } else { "" }
+        let text = time(self.spread.median) + if self.overlaps > 0 { " †" } else { "" };
+        if self.failed == 0 {
+            text
+        } else {
+            format!("{text} ({} of {} failed)", self.failed, self.spread.count)
+        }
     }
 }
 
@@ -75,7 +83,8 @@ impl Row {
 
     pub(super) fn cell(&self, case: Case) -> Option<Cell> {
         let spread = Spread::of(self.rounds_of(case).map(|round| round.ms.unwrap_or(NEVER_MS)))?;
-        Some(Cell { spread, overlaps: self.rounds_of(case).filter(|round| round.overlaps).count() })
+        let failed = self.rounds_of(case).filter(|round| round.ms.is_none()).count();
+        Some(Cell { spread, failed, overlaps: self.rounds_of(case).filter(|round| round.overlaps).count() })
     }
 }
 
@@ -98,7 +107,7 @@ impl Report {
         let left_out: String = self.left_out.iter().map(|note| format!("\nLeft out: {note}.\n")).collect();
         format!(
             "{}Median time from the fault to the next holder's program. The best of each kind of \
-             settings is bold.\n\n{}\n{LEGEND}\n\n## All rounds\n\n{}\n## Setup\n\n{}{left_out}",
+             settings is bold.\n\n{}\n{LEGEND}\n\n{ENCRYPTION}\n\n## All rounds\n\n{}\n## Setup\n\n{}{left_out}",
             self.machine.heading("Takeover"),
             self.medians(),
             self.details(),
@@ -140,20 +149,19 @@ impl Report {
 
     fn details(&self) -> String {
         let line = |case: Case, row: &Row| {
-            let Cell { spread: Spread { count, min, median, max, .. }, overlaps } = row.cell(case)?;
-            let takeovers = row.rounds_of(case).filter(|round| round.ms.is_some()).count();
+            let Cell { spread: Spread { count, min, median, max, .. }, overlaps, failed } = row.cell(case)?;
+            let takeovers = count - failed;
             let stopped = match case {
                 _ if takeovers == 0 => DASH.into(),
                 Case::Freeze if overlaps == 0 => "frozen".into(),
                 _ => format!("{} of {takeovers}", takeovers - overlaps),
             };
             let [min, median, max] = [min, median, max].map(time);
-            let failed = format!("{} of {count}", count - takeovers);
-            Some([case.title().into(), row.name(), failed, min, median, max, stopped])
+            let rounds = if failed == 0 { count.to_string() } else { format!("{count}, {failed} failed") };
+            Some([case.title().into(), row.name(), rounds, min, median, max, stopped])
         };
         let lines = self.cases().flat_map(|case| self.rows.iter().filter_map(move |row| line(case, row)));
-        let head =
-            ["case", "system", "failed rounds", "least", "median", "largest", "old program had stopped"];
+        let head = ["case", "system", "rounds", "least", "median", "largest", "old program had stopped"];
         table(&head, lines)
     }
 }
@@ -209,13 +217,13 @@ mod tests {
             row("c", &[], false),
         ];
         let report = Report { machine: Machine::here(), left_out: Vec::new(), rows };
-        for label in [">3.46 ms<", ">3.00 ms †<", ">none in 40 s<", ">10 s<", LEGEND] {
+        for label in [">3.5 ms (1 of 3 failed)<", ">3.0 ms †<", ">none in 40 s ", ">10 s<", LEGEND] {
             assert!(report.chart().contains(label), "{label}");
         }
         assert_eq!(
             report.medians(),
-            "| system | holder killed |\n| --- | --- |\n| GMS, tight | 3.46 ms |\n| a, tight | **3.00 ms †** |\n\
-             | b, tight | none in 40 s |\n| c, tight | – |\n"
+            "| system | holder killed |\n| --- | --- |\n| GMS, tight | 3.5 ms (1 of 3 failed) |\n| a, tight | **3.0 ms †** |\n\
+             | b, tight | none in 40 s (1 of 1 failed) |\n| c, tight | – |\n"
         );
     }
 }
