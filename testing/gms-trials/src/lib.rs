@@ -33,7 +33,7 @@ struct Cli {
 /// The subcommands. The hidden ones are helper processes that the others start.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure the figures that the manual quotes, and write a page for each part
+    /// Measure the figures that the manual quotes, and renew its pages of results
     Headline(headline::HeadlineArgs),
     /// Compare GMS with other membership systems under the same faults
     #[command(after_help = compare::EXAMPLES)]
@@ -78,7 +78,7 @@ enum Command {
     },
     /// Measure how fast a cluster of ten detects one killed member, and three at once
     Kills(kills::KillsArgs),
-    /// Measure how soon identical replicas notice and replace a killed voter, beside fixed seeds
+    /// Measure how soon identical replicas notice and replace a killed voter, beside fixed voters
     Replicas(replicas::ReplicasArgs),
     /// Check whether a flood of junk traffic hides a member's death or harms its target
     #[command(after_help = flood::EXAMPLES)]

@@ -101,7 +101,10 @@ fn a_killed_member_is_noticed_and_the_report_says_when() {
 
     // Reports of two runs become one.
     let (both, _) = dir.run("render new/folder/report.json new/folder/report.json --out both", 0);
-    assert!(both.contains(" (0 of 4 runs failed) |"), "{both}");
+    assert!(
+        both.contains("\nFailed runs: 0 of 8.\n") && both.contains("\nAll traffic was encrypted.\n"),
+        "{both}"
+    );
 }
 
 #[test]
@@ -363,10 +366,28 @@ fn the_headline_goes_on_after_a_failed_part() {
     for (part, has_failed) in [("leave", true), ("quic", false)] {
         let section = page.split("\n## ").find(|section| section.starts_with(part)).expect(&page);
         assert_eq!(section.contains("This run failed"), has_failed, "{page}");
-        for text in [" commit", " with Linux ", "\ngms-bench scale ", "\n| 10 | gms run | "] {
+        for text in ["\ngms-bench scale ", "\n| 10 | gms run | "] {
             assert!(section.contains(text), "{text}: {page}");
         }
         assert!(!page.contains(out) && dir.json(&format!("{part}.json")).is_object(), "{page}");
+    }
+    assert_eq!(page.matches("\nMeasured at ").count(), 1, "{page}");
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn each_part_of_the_headline_keeps_its_chart() {
+    if can_run("the headline's charts", &[]) {
+        let dir = Folder::new();
+        dir.run("headline --quick --only=detection,cost --out .", 0);
+        assert!(dir.read("detection.svg").contains("One process is killed"));
+        assert!(dir.read("cost.svg").contains("bytes/s"));
+        let page = dir.read("speed.md");
+        assert!(page.contains("| warning of a lost host |") && !page.contains(".svg"), "{page}");
+        for run in dir.json("detection.json")["runs"].as_array().unwrap() {
+            let [warned, removed] = ["warned_s", "last_s"].map(|it| run["outcome"]["noticed"][it].as_f64());
+            assert!(warned < removed && warned.is_some() == (run["scenario"] == "host-loss"), "{run}");
+        }
     }
 }
 
@@ -388,7 +409,7 @@ fn bad_usage_ends_with_2_and_says_what_to_do() {
         ("nemesis --durable-schedules 8 --clients", "cannot be used with"),
         ("nemesis --replicas --status", "cannot be used with"),
         ("replicas --members 3", "3 is not in 4..=1000"),
-        ("headline --only all", "heartbeats, takeover, detection"),
+        ("headline --only all", "regions, lan, lossy, criterion, detection"),
         ("accuracy --conditions fire", "loss0, loss5, loss20, pauses, one-way"),
         ("cron --runners cron", "add --only due"),
         ("limits --out /dev/null/report", "name a writable folder"),
