@@ -225,18 +225,10 @@ fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
             };
             (format!("{name} was removed because nobody could reach it for {silence}."), advice)
         }
-        // A members-only replica that is cut off goes on alone, while the others may keep their cluster.
-        None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1 && view.members == [me]) => {
-            (
-                format!("{name} was out of reach when {me} started a cluster of its own."),
-                vec![format!(
-                    "If {name} was running, look at the network of {me}. If not, look at the log of {name}."
-                )],
-            )
-        }
+        // Members-only replicas also start a new cluster when they are cut off, while the old one goes on.
         None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1) => (
-            format!("{name} was gone when the cluster started again."),
-            vec![format!("Look at the log of {name} and of its machine for the reason.")],
+            format!("{name} was out of reach when {me} went on in a new cluster."),
+            vec![format!("Look at the log of {name}. If it kept running, look at its network to {me}.")],
         ),
         None => (
             format!("{name} was gone when {me} caught up with the others."),

@@ -200,20 +200,9 @@ fn a_new_cluster_promises_no_witness() {
         let gone = event(1, "view_installed", json!({ "view": view, "gone": ["c"] }));
         explain(&archive(&[gone]), "c", NOW).unwrap()
     };
-    assert_eq!(why(1).summary, "c was gone when the cluster started again. It has not come back.");
-    assert_eq!(why(1).advice[0], "Look at the log of c and of its machine for the reason.");
+    assert_eq!(why(1).summary, "c was out of reach when a went on in a new cluster. It has not come back.");
+    assert_eq!(why(1).advice[0], "Look at the log of c. If it kept running, look at its network to a.");
     assert_eq!(why(5).advice[0], "Another member may have seen why: ask it with --at.");
-}
-
-#[test]
-fn a_lone_founder_may_be_cut_off() {
-    let alone = event(1, "view_installed", json!({ "view": 1, "members": ["a"], "gone": ["c"] }));
-    let story = explain(&archive(&[alone]), "c", NOW).unwrap();
-    assert!(
-        story.summary.starts_with("c was out of reach when a started a cluster of its own."),
-        "{story:?}"
-    );
-    assert!(story.advice[0].contains("look at the network of a"), "{story:?}");
 }
 
 fn refusal(second: u32) -> Event {
