@@ -22,6 +22,7 @@ use crate::event::Warning;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
+use crate::membership::seed_table::SeedTable;
 use crate::message::codec;
 use crate::message::{Asked, FrameBody, Message, NoteBody};
 use crate::time::Timestamp;
@@ -54,15 +55,14 @@ struct ChannelState {
 pub(crate) struct Channels(BTreeMap<MemberId, ChannelState>);
 
 impl Channels {
-    /// Starts with what this member has found before it joined. `only_on_streams` has the processes
-    /// whose datagrams it has missed, and since when.
+    /// Starts with what this member has found while it asked the `seeds`, before it joined.
     ///
     /// Voters bootstrap even if UDP is blocked. Finding that out again would take longer than the
     /// grace period, and status would say "healthy" in between.
     //= docs/protocol.md#wr-14
-    pub(crate) fn new(facts: &Facts, only_on_streams: impl Iterator<Item = (MemberId, Timestamp)>) -> Self {
+    pub(crate) fn new(facts: &Facts, seeds: &SeedTable) -> Self {
         let lasting =
-            only_on_streams.filter(|(id, since)| facts.view.contains(id) && has_lasted(facts, Some(*since)));
+            seeds.only_on_streams(facts.timing().member_timeout).filter(|(id, _)| facts.view.contains(id));
         let state = |since| ChannelState { unheard: Some(since), ..ChannelState::default() };
         Self(lasting.map(|(id, since)| (id, state(since))).collect())
     }

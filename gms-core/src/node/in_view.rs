@@ -165,7 +165,7 @@ impl InView {
             end: None,
         };
         member.facts.set_startup_grace(first.grace_period);
-        member.channels = Channels::new(&member.facts, member.seeds.only_on_streams());
+        member.channels = Channels::new(&member.facts, &member.seeds);
         member.adopt_list();
         member.seeds.note_voters(now, &member.facts.view);
         member.seeds.restart_polling(now);

@@ -105,11 +105,10 @@ impl Restorer {
     /// Returns the members whose snapshots are needed and have not arrived. Each member that has a
     /// snapshot advertises a `Summary` of it in the view.
     fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
-        let token =
-            |m: &Member| Summary::of(m).filter(|it| it.has_schedules).and(Summary::schedules_token(m));
         // The `witness` is the member with the newest schedules, if it is not a voter. It is asked
         // in addition to the voters.
-        let witness = view.records().max_by_key(|m| token(m)).filter(|m| !view.is_voter(&m.id));
+        let witness =
+            view.records().max_by_key(|m| Summary::schedules_token(m)).filter(|m| !view.is_voter(&m.id));
         let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witness);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }

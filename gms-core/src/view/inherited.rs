@@ -49,12 +49,12 @@ impl Summary {
         }
     }
 
-    /// Returns the token by which the schedules in the snapshot of `member` rank.
+    /// Returns the token by which the schedules in the snapshot of `member` rank, if it has any.
     ///
     /// A cluster that ends before it has restored any gives its members new tokens, but leaves each
     /// with the schedules that it came with.
     pub(crate) fn schedules_token(member: &Member) -> Option<Token> {
-        let token = Self::of(member)?.token;
+        let token = Self::of(member).filter(|summary| summary.has_schedules)?.token;
         Some(member.extension::<Dated>().map_or(token, |Dated(_, schedules_token)| schedules_token))
     }
 

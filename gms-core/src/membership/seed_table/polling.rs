@@ -285,9 +285,13 @@ impl SeedTable {
         }
     }
 
-    /// Returns the processes that have responded only on streams, each with the first such time.
-    pub(crate) fn only_on_streams(&self) -> impl Iterator<Item = (MemberId, Timestamp)> {
-        self.seeds.iter().filter_map(|seed| seed.only_on_streams)
+    /// Returns the processes that have kept responding only on streams for `span`, and since when.
+    pub(crate) fn only_on_streams(&self, span: Duration) -> impl Iterator<Item = (MemberId, Timestamp)> {
+        self.seeds.iter().filter_map(move |seed| {
+            // One response shows nothing: on a sound link, the stream's usually comes last.
+            let (_, last) = seed.responded[Channel::Stream as usize]?;
+            seed.only_on_streams.filter(|(_, first)| last.since(*first) >= span)
+        })
     }
 
     /// Whether `occupant` has responded on `channel` to a request sent within T/2.

@@ -376,3 +376,19 @@ fn no_name_gives_a_non_voter_a_seat() {
     assert_eq!(table.own_seat(), None);
     assert!(!table.is_up(at(100), &name("a")), "a recovery must not count on its vote");
 }
+
+#[test]
+//= docs/protocol.md#wr-14
+fn only_lasting_stream_responses_show_blocked_datagrams() {
+    let mut table = table(0);
+    let mut blocked_after = |ms, channel| {
+        let info = answer(stranger(1), 1, ms);
+        table.note_request(info.asked);
+        table.note_channel(&info, channel);
+        table.only_on_streams(Duration::from_secs(1)).count()
+    };
+    let steps = [(100, Channel::Datagram), (100, Channel::Stream), (600, Channel::Stream)];
+    assert_eq!(steps.map(|(ms, channel)| blocked_after(ms, channel)), [0; 3]);
+    assert_eq!(blocked_after(1_200, Channel::Stream), 1);
+    assert_eq!(blocked_after(1_300, Channel::Datagram), 0);
+}

@@ -53,8 +53,12 @@ impl Offer {
         // Such a voter has already brought its snapshot here, or to a cluster in between.
         let has_gone_on =
             earlier.clone().any(|it| was_voter(&it.member) && former_token(&it.member).is_none());
-        let newest = view.records().max_by_key(|it| Summary::schedules_token(it))?;
-        let will_restore = !view.has_own_schedules() && former_token(newest).is_some();
+        // The voters restore the newest schedules, but those of 0.1.8 take the newest snapshot for that.
+        let newest = [
+            view.records().max_by_key(|it| Summary::schedules_token(it))?,
+            view.records().max_by_key(|it| Summary::of(it).map(|summary| summary.token))?,
+        ];
+        let will_restore = !view.has_own_schedules() && newest.iter().all(|it| former_token(it).is_some());
         if view.cluster() == former || will_restore {
             return None;
         }
