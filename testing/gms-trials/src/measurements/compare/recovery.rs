@@ -73,9 +73,6 @@ pub(crate) struct RecoveryArgs {
     /// Measure only a zone's repeated outages and the start, over both transports
     #[arg(long)]
     outages: bool,
-    /// Leave out the kill of a single member, and the cold start with fixed voters
-    #[arg(long)]
-    no_kill: bool,
     /// The build of gms to measure. Default: this checkout's
     #[arg(long, value_name = "PATH", value_parser = program)]
     gms: Option<PathBuf>,
@@ -151,11 +148,9 @@ fn groups(args: &RecoveryArgs) -> Vec<(&'static str, Vec<Sample>)> {
     if wants_all || args.mass_losses {
         groups.push(("mass losses", group(&MASS_LOSSES, &[members, serf], args.repeats, 1)));
     }
-    if wants_all && !args.no_kill {
+    if wants_all {
         // A kill takes milliseconds, so no recovery may run beside it.
         groups.push(("single kills", group(&[KILL], &[members, serf, fixed], args.repeats, 1)));
-    }
-    if wants_all {
         let losses = group(&[HEALING, VOTERS_KILLED], &[members, serf], args.repeats, 1);
         groups.push(("partitions and lost voters", losses));
     }

@@ -95,9 +95,9 @@ pub(super) const PUBLISHED: &[Part] = &[
     Part {
         name: "recovery",
         page: "speed",
-        command: "recovery --no-kill",
+        command: "recovery --outages --mass-losses",
         full: "--repeats 5",
-        quick: "--repeats 1 --partition 20s",
+        quick: "--repeats 1",
         chart: None,
         omitted: &["The partition lasts"],
     },
