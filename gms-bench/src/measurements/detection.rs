@@ -25,8 +25,10 @@ const CALM: Duration = Duration::from_secs(2);
 /// A cluster that serves only one kill rests less, because many are needed in a row. Its members
 /// send regular heartbeats from their last view on.
 const BRIEF_CALM: Duration = Duration::from_millis(600);
-/// The least pause between the end of one fault and the next.
+/// The least pause between a removal and the next kill.
 const REST: Duration = Duration::from_millis(200);
+/// How many victims may be frozen for one sample of a warning.
+const WARNING_TRIES: usize = 3;
 /// The time between the starts of clusters that run side by side.
 const STAGGER: Duration = Duration::from_millis(60);
 
@@ -118,7 +120,17 @@ pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duratio
 pub fn time_warnings(recipe: Recipe<'_>, size: usize) -> Result<Vec<Duration>, Failure> {
     let mut cluster = Cluster::start(recipe, size, &["--warnings"])?;
     cluster.find_heartbeats(CALM)?;
-    phase::spread(SAMPLES, 1).map(|phase| cluster.time_warning(phase)).collect()
+    let sample = |phase| {
+        // A stall can cause a false warning of the victim before its freeze, and then no second one
+        // comes. That should cost one sample, not the cluster.
+        for _ in 0..WARNING_TRIES {
+            if let Some(time) = cluster.time_warning(phase)? {
+                return Ok(time);
+            }
+        }
+        Err(cluster.members.hosts.give_up("some members are not warned: is the machine overloaded?"))
+    };
+    phase::spread(SAMPLES, 1).map(sample).collect()
 }
 
 /// A cluster, and when its members send their heartbeats.
@@ -193,17 +205,21 @@ impl Cluster {
         times(&self.members).ok_or_else(|| self.members.hosts.give_up("a fault was not noticed"))
     }
 
-    /// Freezes a member until all are warned, and returns how long that took.
-    fn time_warning(&mut self, phase: f64) -> Result<Duration, Failure> {
+    /// Freezes a member until all are warned, and returns how long that took, or `None` if too long.
+    fn time_warning(&mut self, phase: f64) -> Result<Option<Duration>, Failure> {
         let (victim, begun) = self.hit(phase, Signal::STOP)?;
         let survivors = self.members.survivors();
         let last = |members: &Members| {
             let warned = |place: &usize| members.warnings(*place, victim, begun).next();
             survivors.iter().try_fold(begun, |last, place| Some(warned(place)?.max(last)))
         };
-        self.members.until("all are warned", self.timeout, |members| last(members).is_some())?;
+        // The victim must resume before its removal, which would disturb the next samples.
+        let longest = self.timeout - self.timeout / INTERVALS;
+        self.members.reaches(longest, |members| last(members).is_some())?;
         self.members.signal(&[victim], Signal::CONT)?;
-        self.rested_at = now() + nanos(REST);
-        Ok(Duration::from_nanos(last(&self.members).expect("all are warned") - begun))
+        // Voters spread warnings on a budget (fd-38). After shorter rests, it would run out and delay
+        // the last samples.
+        self.rested_at = now() + nanos(self.timeout / INTERVALS);
+        Ok(last(&self.members).map(|at| Duration::from_nanos(at - begun)))
     }
 }

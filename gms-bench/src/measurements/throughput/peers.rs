@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use gms_core::clock;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
-use gms_core::protocol::message::{Datagram, Echo};
+use gms_core::protocol::message::{Datagram, Echo, Head};
 use gms_core::transport::{Incoming, Outgoing, Transport, TransportError};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -21,8 +21,10 @@ use crate::measurements::stage::{FIRST_NUMBER, ME, Stage};
 const DIALS_AT_ONCE: usize = 100;
 /// How long those peers may take to connect.
 const CONNECT_MAX: Duration = Duration::from_secs(30);
-/// A datagram that is unanswered for this long counts as lost.
-const LOST_AFTER: Duration = Duration::from_millis(500);
+/// How often a connecting peer tries again. A transport may drop the first datagram.
+const DIAL_EVERY: Duration = Duration::from_millis(100);
+/// A heartbeat that is unanswered for this long counts as lost.
+const LOST_AFTER: Duration = Duration::from_secs(1);
 
 /// The peers of one member.
 pub(super) struct Peers {
@@ -36,7 +38,8 @@ impl Peers {
         transports: Vec<Arc<dyn Transport>>,
         member: SocketAddr,
     ) -> Result<Self, Box<dyn Error>> {
-        let hello = Stage::of(3).heartbeat(0, FIRST_NUMBER);
+        // It names no cluster, so the node drops any copy that comes late.
+        let hello = Datagram { head: Head::default(), ..Stage::of(3).heartbeat(0, FIRST_NUMBER) };
         for some in transports.chunks(DIALS_AT_ONCE) {
             let dials = JoinSet::from_iter(some.iter().map(|it| dial(Arc::clone(it), member, hello.clone())));
             let results = timeout(CONNECT_MAX, dials.join_all()).await;
@@ -65,7 +68,7 @@ impl Peers {
 async fn dial(peer: Arc<dyn Transport>, to: SocketAddr, hello: Datagram) -> Result<(), TransportError> {
     loop {
         send(&*peer, to, &hello).await?;
-        if let Ok(received) = timeout(LOST_AFTER, peer.receive(&mut Vec::new())).await {
+        if let Ok(received) = timeout(DIAL_EVERY, peer.receive(&mut Vec::new())).await {
             return received;
         }
     }
