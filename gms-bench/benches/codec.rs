@@ -95,7 +95,7 @@ fn codec(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Times encoding and decoding a heartbeat together, which `docs/benchmarks/cost.md` quotes.
+/// Times encoding and decoding a heartbeat together.
 fn heartbeat(criterion: &mut Criterion) {
     let datagram = stage(10).heartbeat(0, FIRST_NUMBER);
     criterion.bench_function("a heartbeat encoded and decoded", |bencher| {

@@ -29,7 +29,7 @@ pub enum Command {
     /// Run one member, for `scale`
     #[command(hide = true)]
     CrowdMember(scale::member::CrowdMemberArgs),
-    /// Compare heartbeat throughput with the most that the machine can do
+    /// Compare single steps of a heartbeat with the most that the machine can do
     Limits(limits::LimitsArgs),
     /// Run one member, for criterion and `compare`
     #[command(hide = true)]

@@ -4,12 +4,16 @@
 //! idling does. Once members miss heartbeats they check each other, which adds to the load, and the
 //! machine may never recover. So a cluster must leave most of the cores free while it idles.
 
+use std::time::Duration;
+
 use super::{Carrier, tell};
 
 /// The share of the cores that an idle cluster may take.
 const IDLE_SHARE_MAX: f64 = 1.0 / 3.0;
 /// How many times more CPU time an unoptimised member takes.
 const UNOPTIMISED: f64 = 20.0;
+/// The member timeout at which the costs below were measured.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What decides how large a cluster can be.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +24,8 @@ pub struct Capacity {
     pub transport: Carrier,
     /// Whether the members are an optimised build.
     pub is_optimised: bool,
+    /// Their member timeout. A shorter one means more heartbeats.
+    pub member_timeout: Duration,
 }
 
 impl Capacity {
@@ -47,7 +53,8 @@ impl Capacity {
         // Milliseconds per second and member, fitted to clusters of 10 to 1000 on a 2 GHz Xeon.
         let (base, per_peer) = if self.transport == Carrier::Udp { (0.25, 0.0002) } else { (0.9, 0.0008) };
         let (build, factor) = if self.is_optimised { ("", 1.0) } else { (" unoptimised", UNOPTIMISED) };
-        let idle = members as f64 * (base + per_peer * members as f64) * factor / 1e3;
+        let pace = DEFAULT_TIMEOUT.div_duration_f64(self.member_timeout);
+        let idle = members as f64 * (base + per_peer * members as f64) * factor * pace / 1e3;
         let needed = (idle / IDLE_SHARE_MAX).ceil() as usize;
         (needed > self.cores).then(|| {
             format!(
@@ -67,7 +74,7 @@ mod tests {
     const DEFAULTS: [u16; 3] = [100, 300, 1000];
 
     const fn capacity(cores: usize, transport: Carrier) -> Capacity {
-        Capacity { cores, transport, is_optimised: true }
+        Capacity { cores, transport, is_optimised: true, member_timeout: DEFAULT_TIMEOUT }
     }
 
     #[test]
@@ -77,6 +84,8 @@ mod tests {
         assert_eq!(sizes(capacity(2, Carrier::Quic)), [100, 300]);
         assert_eq!(sizes(capacity(8, Carrier::Quic)), [100, 300, 1000]);
         assert_eq!(sizes(Capacity { is_optimised: false, ..capacity(2, Carrier::Udp) }), [100]);
+        let member_timeout = Duration::from_millis(500);
+        assert_eq!(sizes(Capacity { member_timeout, ..capacity(2, Carrier::Udp) }), [100]);
         let why = "1000 members over QUIC: they take about 1.7 cores while idle, so they need 6, and this \
                    process has 2. To try anyway, use --members 1000";
         assert_eq!(capacity(2, Carrier::Quic).admit(&[], &DEFAULTS).1, [why]);

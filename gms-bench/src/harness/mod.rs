@@ -38,12 +38,13 @@ pub use line::{Line, now};
 pub use machine::{Machine, Ticks, free_memory_gib, raise_descriptors, wait_until_idle};
 pub use members::{Members, Reader, read_news, seeds_among};
 pub use net::{Net, lab_obstacle};
-pub use output::two_digits;
-pub use output::{DASH, create_out, figure, print, progress_bar, table, tell, time, write_file, write_json};
+pub use output::{
+    DASH, create_out, figure, print, progress_bar, table, tell, time, two_digits, write_file, write_json,
+};
 pub use stats::{Spread, median, median_interval};
-pub use system::{Burden, Peer, System, Tools, Tuning, secure_flags, write_credentials};
+pub use system::{Burden, Peer, System, Tools, Tuning};
 pub use tethered::{Running, become_program};
-pub use transport::{Binding, CLUSTER, Carrier, Factory};
+pub use transport::{Binding, CLUSTER, Carrier, Factory, secure_flags, write_credentials};
 
 /// The file name of the program under test.
 pub const GMS: &str = "gms";

@@ -5,28 +5,20 @@
 //!
 //! T is the member timeout of GMS: how long a member may be silent before it is checked.
 
-use std::error::Error;
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use gms_quic::certs;
 use serde::{Deserialize, Serialize};
 
-use super::{CLUSTER, Carrier, Failure};
+use super::{Carrier, Failure};
 
 /// The default T, which is left out of names in tables.
 const DEFAULT_TIMEOUT_MS: u64 = 5_000;
 
 /// Serf's key: 32 bytes in Base64. It need not be secret, because only its cost is measured.
 const SERF_KEY: &str = "Z21zLWJlbmNoIGtleSBmb3Igc2VyZidzIGFnZW50cy4=";
-
-/// The files in which a member of GMS finds its key or its certificates. The drivers know these names.
-const KEY_FILE: &str = "cluster.key";
-const TLS_FILES: [&str; 3] = ["member.pem", "member.key", "ca.pem"];
 
 /// The settings of a GMS member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -241,39 +233,6 @@ impl Tools {
     /// The small program that embeds GMS as the other drivers embed their crates, if it is built.
     pub fn plain_driver(&self, carrier: Carrier) -> Option<PathBuf> {
         Some(self.drivers.as_ref()?.join(format!("gms-{}", carrier.name()))).filter(|path| path.exists())
-    }
-}
-
-/// Writes a new key for UDP and certificates for QUIC into the folder in which members run.
-///
-/// # Errors
-///
-/// They can't be made or written.
-pub fn write_credentials(folder: &Path) -> Result<(), Failure> {
-    let write = || -> Result<(), Box<dyn Error>> {
-        let valid = || certs::Validity::for_next(Duration::from_secs(365 * 24 * 60 * 60));
-        let ca = certs::authority(CLUSTER, valid())?;
-        let member = certs::member(&ca, CLUSTER, "member", valid())?;
-        let key = (KEY_FILE, gms_udp::Key::generate()?.to_string());
-        for (name, text) in TLS_FILES.into_iter().zip([member.cert, member.key, ca.cert]).chain([key]) {
-            // Members warn if other users can read a key.
-            let file =
-                std::fs::File::options().write(true).create_new(true).mode(0o600).open(folder.join(name));
-            file?.write_all(text.as_bytes())?;
-        }
-        Ok(())
-    };
-    write().map_err(|error| Failure::fault(format!("the members' keys can't be written: {error}")))
-}
-
-/// The flags with which `gms` uses this transport, and the files of [`write_credentials`].
-pub fn secure_flags(carrier: Carrier) -> String {
-    let [cert, key, ca] = TLS_FILES;
-    match carrier {
-        Carrier::Udp => format!("--cluster={CLUSTER} --key={KEY_FILE}"),
-        Carrier::Quic | Carrier::QuicTcp => {
-            format!("--cluster={CLUSTER} --transport=quic --tls-cert={cert} --tls-key={key} --tls-ca={ca}")
-        }
     }
 }
 

@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Failure;
 
+pub use credentials::{secure_flags, write_credentials};
+
 /// The name of every measured cluster.
 pub const CLUSTER: &str = "bench";
 

@@ -13,10 +13,9 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -27,10 +26,10 @@ use rustix::process::{
 
 use super::Contender;
 use super::events::Follower;
-use super::member::{credential_flags, credentials};
 use super::tally::{TALLIES, Tally};
 use crate::harness::{
-    Burden, CLUSTER, Failure, GMS, Hosts, Net, Peer, Running, System, Tail, Tools, Used, nanos, now, tell,
+    Burden, Failure, GMS, Hosts, Net, Peer, Running, System, Tail, Tools, Used, nanos, now, secure_flags,
+    tell, write_credentials,
 };
 
 /// The number of seeds (voters), which are the first members. Each has its own host, so that the
@@ -139,11 +138,7 @@ pub(crate) struct Crowd {
 impl Crowd {
     /// Starts all members as fast as it can, and waits for none.
     pub(crate) fn start(cluster: Hosts, plan: Plan) -> Result<Self, Failure> {
-        for (name, text) in credentials().map_err(|error| Failure::fault(error.to_string()))? {
-            cluster.write(name, &text)?;
-            fs::set_permissions(cluster.folder.path().join(name), PermissionsExt::from_mode(0o600))
-                .map_err(failed)?;
-        }
+        write_credentials(cluster.folder.path())?;
         let Plan { contender, size, patience, .. } = plan;
         let mut crowd = Self {
             plan,
@@ -219,17 +214,16 @@ impl Crowd {
         let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
         let mut words: Vec<OsString> = Vec::new();
         if contender.is_program() {
-            let (name, join) = (me.port(), seeds.join(","));
+            let (name, join, security) = (me.port(), seeds.join(","), secure_flags(setup.transport));
             let line = format!(
-                "./{GMS} run --json --log=warn --http=127.0.0.1:0 --cluster={CLUSTER} --name={name} --bind={me} --join={join}"
+                "./{GMS} run --json --log=warn --http=127.0.0.1:0 {security} --name={name} --bind={me} --join={join}"
             );
             words.extend(line.split(' ').map(Into::into));
-            words.extend(credential_flags(setup.transport).into_iter().map(Into::into));
         } else {
             words.extend([setup.bench.clone().into(), "crowd-member".into(), me.to_string().into()]);
             words.extend(seeds.into_iter().map(Into::into));
+            words.push(format!("--transport={}", setup.transport.name()).into());
         }
-        words.push(format!("--transport={}", setup.transport.name()).into());
         words.push(format!("--member-timeout={}ms", setup.timeout.as_millis()).into());
         words.extend((contender == Contender::Bare).then(|| format!("--bare={size}").into()));
         Ok(words)

@@ -15,39 +15,10 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::{Event, Gms};
-use gms_quic::{Identity, QuicTransport, TlsFiles, certs};
-use gms_udp::{KeyRing, UdpTransport};
 use mio::{Events, Interest, Poll, Token};
 
 use super::tally::Tally;
 use crate::harness::{CLUSTER, Carrier, Failure, now};
-
-/// The cluster key, in the folder in which members run.
-const KEY_FILE: &str = "cluster.key";
-
-/// The certificate, its key and the CA's certificate.
-const TLS_FILES: [&str; 3] = ["member.pem", "member.key", "ca.pem"];
-
-/// Generates a cluster key for UDP and certificates for QUIC. Returns each file's name and
-/// contents.
-pub(super) fn credentials() -> Result<Vec<(&'static str, String)>, Box<dyn Error>> {
-    let valid = || certs::Validity::for_next(Duration::from_secs(24 * 60 * 60));
-    let ca = certs::authority(CLUSTER, valid())?;
-    let member = certs::member(&ca, CLUSTER, "member", valid())?;
-    let key = (KEY_FILE, gms_udp::Key::generate()?.to_string());
-    Ok(TLS_FILES.into_iter().zip([member.cert, member.key, ca.cert]).chain([key]).collect())
-}
-
-/// The flags that give `gms run` those files.
-pub(super) fn credential_flags(transport: Carrier) -> Vec<String> {
-    let [cert, key, ca] = TLS_FILES;
-    match transport {
-        Carrier::Udp => vec![format!("--key={KEY_FILE}")],
-        Carrier::Quic | Carrier::QuicTcp => {
-            vec![format!("--tls-cert={cert}"), format!("--tls-key={key}"), format!("--tls-ca={ca}")]
-        }
-    }
-}
 
 /// The arguments of `gms-bench crowd-member`.
 #[derive(Clone, Debug, clap::Args)]
@@ -89,14 +60,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
     let seeds = args.seeds.iter().map(ToString::to_string);
     let builder =
         Gms::builder(CLUSTER).name(me.to_string()).timing(timing).join(seeds).raise_seed_priority(true);
-    let (_gms, events) = if args.transport == Carrier::Udp {
-        let transport = UdpTransport::builder().keys(KeyRing::read(KEY_FILE)?);
-        builder.start(transport.bind(&args.me.to_string()).await?).await?
-    } else {
-        let [cert, key, ca] = TLS_FILES.map(Into::into);
-        let transport = QuicTransport::builder(CLUSTER).identity(Identity::Files(TlsFiles { cert, key, ca }));
-        builder.start(transport.member_timeout(args.member_timeout).bind(&args.me.to_string()).await?).await?
-    };
+    let (_gms, events) = args.transport.start(args.me, builder).await?;
     let mut events = gms_core::internal::peek_quiet_events(events);
     let mut last = Tally { me, ..Tally::default() };
     while let Some(event) = events.next().await {

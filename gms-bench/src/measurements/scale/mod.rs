@@ -169,6 +169,7 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         cores: Machine::here().processors,
         transport: args.transport,
         is_optimised: !(cfg!(debug_assertions) && runs_this_build),
+        member_timeout: args.member_timeout,
     };
     let (sizes, skipped) = capacity.admit(&args.members, &DEFAULT_SIZES);
     let obstacle = lab_obstacle(args.loopback);
@@ -222,9 +223,19 @@ fn measure(setup: &Setup, cases: impl Iterator<Item = (Contender, usize)>) -> Re
     let skipped = String::from_iter(setup.skipped.iter().map(|why| format!("- Skipped {why}.\n")));
     let markdown =
         |runs: &[Run], tried| report::markdown(runs, tried, args.patience, args.evidence) + &skipped;
+    let mut too_large = usize::MAX;
     for (system, members) in cases {
+        // The estimate of the cores' capacity was too high, so larger default sizes would only fare worse.
+        if members > too_large && args.members.is_empty() {
+            tell(&format!("skipped {members} members and more, because {too_large} have failed"));
+            break;
+        }
         tell(&format!("{members} members: {system}"));
-        match Run::measure(setup, system, members) {
+        let measured = Run::measure(setup, system, members);
+        if system.is_ours() && !measured.as_ref().is_ok_and(|run| run.formed_s.is_some()) {
+            too_large = members;
+        }
+        match measured {
             Ok(run) => runs.push(run),
             // The other runs are still worth having.
             Err(Failure::Fault(why)) => {

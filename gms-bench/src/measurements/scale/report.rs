@@ -14,7 +14,7 @@ use super::Contender;
 use super::idle::Cost;
 use super::run::{Fault, Run};
 use crate::harness::chart::{self, Entry, Panel};
-use crate::harness::{DASH, Spread, figure, table, time};
+use crate::harness::{DASH, Spread, figure, table, time, two_digits};
 
 /// The cluster size to which a seed's cost is extrapolated.
 const ESTIMATED: usize = 10_000;
@@ -117,7 +117,8 @@ fn beside_row(run: &Run) -> Option<Row> {
 
 fn cost_rows(runs: &[Run]) -> Vec<Row> {
     let cells = |Cost { cpu_ms, packets, bytes, private_mib }| {
-        vec![format!("{cpu_ms:.2}"), figure(packets, 0), figure(bytes, 0), format!("{private_mib:.1}")]
+        let values = [Some(cpu_ms), packets, bytes, Some(private_mib)];
+        Vec::from(values.map(|value| value.map_or_else(|| DASH.into(), two_digits)))
     };
     let mut rows = Vec::new();
     for run in runs {
@@ -189,7 +190,7 @@ mod tests {
         let runs = [run(100, 50.0), run(500, 6.0), run(1000, 11.0)];
         let text = text(&runs);
         assert!(text.ends_with(LEGEND) && !text.contains("Not in time") && !text.contains(DASH), "{text}");
-        assert!(text.contains("| 10000 | GMS voter, **estimated** | 101.00 | 4.0 |"), "{text}");
+        assert!(text.contains("| 10000 | GMS voter, **estimated** | 100 | 4.0 |"), "{text}");
         assert!(estimate(&runs[..2]).is_none());
     }
 

@@ -76,8 +76,13 @@ impl Report {
         }
         if let Ok(both) = self.runs.as_slice().try_into() {
             let is_trusted = self.runs.iter().all(|run| self.doubts(run).is_empty());
-            let advice =
-                if is_trusted { advice::of(both) } else { "Repeat the run before you choose.".into() };
+            let advice = if !is_trusted {
+                "Repeat the run before you choose.".into()
+            } else if self.runs.iter().any(Run::is_cut_short) {
+                "Time ran out, so these samples are too few to choose by. Raise --patience.".into()
+            } else {
+                advice::of(both)
+            };
             text += &format!("\n{advice}\n");
         }
         text
@@ -174,7 +179,7 @@ mod tests {
         let udp = Run {
             kill_s: vec![0.456, 0.471, 1.234],
             warning_s: vec![1.5],
-            removal_s: vec![6.04],
+            removal_s: vec![6.04; 5],
             join_s: vec![0.0123, 0.0123],
             watched_s: 70.2,
             member: cost,
@@ -210,6 +215,12 @@ mod tests {
         ] {
             assert!(text.lines().any(|it| it == line), "{line}\n{text}");
         }
+    }
+
+    #[test]
+    fn too_few_samples_favour_no_transport() {
+        let text = report(|quic| quic.removal_s.truncate(4)).markdown();
+        assert!(text.ends_with("Raise --patience.\n") && !text.contains("favour"), "{text}");
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub(super) struct Run {
     pub(super) removal_s: Vec<f64>,
     /// From the start of the process.
     pub(super) join_s: Vec<f64>,
-    /// How long the members ran, and so were watched for the next three counts.
+    /// How long the formed cluster was watched for the next three counts.
     pub(super) watched_s: f64,
     /// How often a healthy member was warned of another.
     pub(super) false_warnings: usize,
@@ -103,13 +103,17 @@ impl Run {
             Err(Stop::Failed(failure)) => return Err(failure),
         }
         crowd.finish()?;
-        run.watched_s = seconds(begun, now());
+        // Starting all members on one machine can starve them, which says nothing about the network.
+        let formed_at = crowd.seen.iter().take(setup.members).filter_map(|seen| seen.whole_at).max();
+        let since = formed_at.filter(|_| run.member.is_some()).unwrap_or(begun);
+        run.watched_s = seconds(since, now());
         run.cpu_busy_percent = ticks.percent_since(|ticks| ticks.busy);
         run.cpu_stolen_percent = ticks.percent_since(|ticks| ticks.stolen);
         (run.probes, run.router) = crowd.net().routed()?.finish()?;
         let harm = Harm::of(&crowd.seen, &crowd.lost_at);
-        run.false_warnings = harm.false_warnings.len();
-        (run.healthy_removed, run.healthy_isolated) = (harm.removed.len(), harm.isolated.len());
+        run.false_warnings = harm.false_warnings.iter().filter(|(_, at)| *at >= since).count();
+        [run.healthy_removed, run.healthy_isolated] =
+            [&harm.removed, &harm.isolated].map(|harmed| harmed.values().filter(|at| **at >= since).count());
         if run.failure.is_some() || run.healthy_removed > 0 {
             crowd.keep_evidence(harm.entries())?;
         }
@@ -179,6 +183,11 @@ impl Run {
         self.warning_s.push(warned);
         self.removal_s.push(removed);
         Ok(format!("a lost host's warning {}, its removal {}", time(warned), time(removed)))
+    }
+
+    /// Whether time ran out before the last sample, although the cluster missed nothing.
+    pub(super) const fn is_cut_short(&self) -> bool {
+        self.failure.is_none() && self.removal_s.len() < SAMPLES
     }
 
     fn tell(&self, text: &str) {
