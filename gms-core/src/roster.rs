@@ -52,7 +52,7 @@ pub struct Shown {
 #[derive(Debug)]
 struct Held {
     row: ViewMember,
-    /// When the hold began.
+    /// When the hold began. In a cluster with jobs, it begins again after each outage.
     since: Timestamp,
     /// From when it counts as silent, if no probe has had a result.
     expected_until: Timestamp,
@@ -229,7 +229,11 @@ impl Roster {
     /// Drops the held members of a cluster with jobs, unless they may be about to rejoin.
     //= docs/protocol.md#fd-41
     fn release_unless_answering(&mut self, facts: &Facts) {
-        self.held.retain(|held| {
+        self.held.retain_mut(|held| {
+            // The next outage may begin before it has rejoined, and then it can't until that is over.
+            if facts.isolated {
+                held.since = facts.now;
+            }
             let may_answer =
                 matches!(self.doubts.of(&held.row.member.id).sign, Sign::Unknown | Sign::Answers);
             let stays = may_answer && facts.now < held.since + facts.timing().member_timeout * FOLLOWS;

@@ -60,7 +60,10 @@ pub(super) struct Doubt {
     /// The size of the list from which it went missing untimed, unless it has answered since.
     untimed_among: Option<usize>,
     is_held: bool,
-    /// Whether the last answer came from the listed incarnation.
+    /// Until when its warning, which came from a list, does not make it quiet.
+    excused_until: Timestamp,
+    /// Whether the last answer came from the listed incarnation, and that has a view. A joiner has none
+    /// if a cut began just after its admission, and so it can't send heartbeats.
     is_itself: bool,
     /// How many probes in a row have failed.
     pub(super) failures: u8,
@@ -89,6 +92,8 @@ pub(crate) struct Doubts {
     all: BTreeMap<MemberId, Doubt>,
     /// When this member began to hear nobody, and until when it distrusts its warnings for that.
     deafness: (Timestamp, Timestamp),
+    /// Until when the voters' lists of quiet members may only show a cut between them and this member.
+    distrusts_lists_until: Timestamp,
 }
 
 impl Doubts {
@@ -128,9 +133,19 @@ impl Doubts {
         for id in &hearing.overdue {
             self.all.entry(*id).or_default();
         }
+        // Voters that have just been cut off from us list our whole side, until they have heard each member.
+        let missed = facts.view.voters().filter(|it| is_unheard(&it.id)).count();
+        if hearing.is_followed && missed * 2 >= facts.view.seats() {
+            self.distrusts_lists_until = facts.now + facts.timing().short_silence();
+        }
+        // Our own warnings have been overdue first, so only those from a list make new entries here.
+        let excused_until = if doubts_all { Timestamp::ZERO } else { self.distrusts_lists_until };
         let others = facts.others().take_while(|_| doubts_all).map(|it| &it.id);
         for id in hearing.warned.iter().chain(others) {
-            self.all.entry(*id).or_default().give_up(facts.now);
+            let doubt = self.all.entry(*id).or_insert_with(|| Doubt { excused_until, ..Doubt::default() });
+            if facts.now >= doubt.excused_until {
+                doubt.give_up(facts.now);
+            }
         }
         if let Some(since) = hearing.deaf_since {
             let is_reached =
@@ -172,6 +187,7 @@ impl Doubts {
         let (deaf_since, distrusts_until) = self.deafness;
         let is_quiet = |id: &MemberId, doubt: &Doubt| match doubt.sign {
             Sign::Unknown => false,
+            Sign::Answers if facts.now < doubt.excused_until => false,
             // An answer excuses only a new incarnation from heartbeats, unless we get none from anybody.
             Sign::Answers => doubt.is_itself && hearing.warned.contains(id) && hearing.deaf_since.is_none(),
             Sign::Refuses => true,
@@ -230,7 +246,8 @@ impl Doubts {
                 return;
             }
         };
-        (doubt.failures, doubt.is_itself) = (0, !matches!(outcome, ProbeOutcome::Other(_)));
+        (doubt.failures, doubt.is_itself) =
+            (0, !matches!(outcome, ProbeOutcome::Other(_) | ProbeOutcome::Joining));
         doubt.untimed_among = None;
         doubt.show(facts.now, sign);
     }

@@ -74,6 +74,17 @@ fn random_days_that_once_failed_stay_fixed() {
     in_parallel(&days, assert_holds);
 }
 
+/// Only one day in hundreds meets each of these moments, so the sample above must not miss them.
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+//= docs/protocol.md#fd-40
+//= docs/protocol.md#fd-41
+fn rare_moments_of_outages_stay_fixed() {
+    let names = ["replicas-204000060", "replicas-305000155", "members-only-305000477", "mixed-305000027"];
+    let days = names.map(|name| (name.to_owned(), load(format!("regressions/days/{name}.toml")).0));
+    in_parallel(&days, assert_holds);
+}
+
 #[test]
 fn a_broken_assumption_never_excuses_two_owners() {
     for (name, assumption) in [
