@@ -39,12 +39,25 @@ impl Line {
     ///
     /// The reader has closed the pipe.
     pub fn print(&self) -> std::io::Result<()> {
-        let mut bytes = serde_json::to_vec(self)?;
-        bytes.push(b'\n');
-        let mut out = std::io::stdout().lock();
-        out.write_all(&bytes)?;
-        out.flush()
+        print(self)
     }
+
+    /// Prints the other kind of line: the early warning that a peer is `quiet`.
+    ///
+    /// # Errors
+    ///
+    /// The reader has closed the pipe.
+    pub fn print_warning(quiet: SocketAddr) -> std::io::Result<()> {
+        print(&serde_json::json!({ "at": now(), "quiet": quiet }))
+    }
+}
+
+fn print(line: &impl Serialize) -> std::io::Result<()> {
+    let mut bytes = serde_json::to_vec(line)?;
+    bytes.push(b'\n');
+    let mut out = std::io::stdout().lock();
+    out.write_all(&bytes)?;
+    out.flush()
 }
 
 /// Nanoseconds of `CLOCK_BOOTTIME`.

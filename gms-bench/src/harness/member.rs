@@ -116,10 +116,7 @@ async fn follow(args: &MemberArgs, transport: Factory) -> Result<(), Box<dyn std
             Event::Excluded { .. } => {
                 Line { at: now(), members: Vec::new(), view: None, coordinator: None }.print()?;
             }
-            Event::Quiet { member } => {
-                let warning = News::Warning { at: now(), quiet: member.endpoint.addr };
-                writeln!(std::io::stdout(), "{}", serde_json::to_string(&warning)?)?;
-            }
+            Event::Quiet { member } => Line::print_warning(member.endpoint.addr)?,
             Event::Stopped { reason } => return Err(format!("{reason:?}").into()),
             _ => {}
         }

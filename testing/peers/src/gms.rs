@@ -6,7 +6,6 @@
 //! Three settings come before the common arguments: the member timeout and the heartbeat interval
 //! in milliseconds, and the number of heartbeat recipients. `-` selects a default.
 
-use std::io::Write as _;
 use std::time::Duration;
 
 use gms_core::config::{HeartbeatRecipients, TimingOverrides};
@@ -47,8 +46,7 @@ pub async fn run<T: Transport>(bind: impl AsyncFn(&str) -> anyhow::Result<T>) ->
             Event::Joined { view } | Event::Rejoined { view } => Some(view),
             Event::Excluded { .. } => None,
             Event::Quiet { member } => {
-                let warning = serde_json::json!({ "at": now(), "quiet": member.endpoint.addr });
-                writeln!(std::io::stdout(), "{warning}")?;
+                Line::print_warning(member.endpoint.addr)?;
                 continue;
             }
             Event::Stopped { reason } => anyhow::bail!("{reason}"),
