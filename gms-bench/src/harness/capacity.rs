@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Carrier, tell};
+use super::Carrier;
 
 /// The share of the cores that an idle cluster may take.
 const IDLE_SHARE_MAX: f64 = 1.0 / 3.0;
@@ -30,8 +30,13 @@ pub struct Capacity {
 
 impl Capacity {
     /// Returns the sizes to run, and a sentence for each that it skips. Only defaults are skipped:
-    /// a size that the user asked for gets a warning.
-    pub fn admit(self, asked: &[u16], defaults: &[u16]) -> (Vec<usize>, Vec<String>) {
+    /// a size that the user asked for gets a warning. `tell` takes the lines for the user.
+    pub fn admit(
+        self,
+        asked: &[u16],
+        defaults: &[u16],
+        mut tell: impl FnMut(&str),
+    ) -> (Vec<usize>, Vec<String>) {
         let (mut sizes, mut skipped) = (Vec::new(), Vec::new());
         for size in if asked.is_empty() { defaults } else { asked }.iter().copied().map(usize::from) {
             match self.shortage(size) {
@@ -79,7 +84,7 @@ mod tests {
 
     #[test]
     fn defaults_beyond_the_cores_are_skipped() {
-        let sizes = |capacity: Capacity| capacity.admit(&[], &DEFAULTS).0;
+        let sizes = |capacity: Capacity| capacity.admit(&[], &DEFAULTS, |_| ()).0;
         assert_eq!(sizes(capacity(2, Carrier::Udp)), [100, 300, 1000]);
         assert_eq!(sizes(capacity(2, Carrier::Quic)), [100, 300]);
         assert_eq!(sizes(capacity(8, Carrier::Quic)), [100, 300, 1000]);
@@ -88,11 +93,18 @@ mod tests {
         assert_eq!(sizes(Capacity { member_timeout, ..capacity(2, Carrier::Udp) }), [100]);
         let why = "1000 members over QUIC: they take about 1.7 cores while idle, so they need 6, and this \
                    process has 2. To try anyway, use --members 1000";
-        assert_eq!(capacity(2, Carrier::Quic).admit(&[], &DEFAULTS).1, [why]);
+        let mut told = Vec::new();
+        let (_, skipped) =
+            capacity(2, Carrier::Quic).admit(&[], &DEFAULTS, |line| told.push(line.to_owned()));
+        assert_eq!(skipped, [why]);
+        assert_eq!(told, [format!("skipped {why}")]);
     }
 
     #[test]
     fn a_named_size_always_runs() {
-        assert_eq!(capacity(1, Carrier::Quic).admit(&[1000], &DEFAULTS), (vec![1000], vec![]));
+        let mut told = String::new();
+        let admitted = capacity(1, Carrier::Quic).admit(&[1000], &DEFAULTS, |line| told.push_str(line));
+        assert_eq!(admitted, (vec![1000], vec![]));
+        assert!(told.starts_with("warning: running 1000 members over QUIC"), "{told}");
     }
 }

@@ -98,7 +98,7 @@ pub(crate) fn command(args: &TransportsArgs) -> Result<(), Failure> {
         is_optimised: args.gms.is_some() || !cfg!(debug_assertions),
         member_timeout: args.member_timeout,
     };
-    if capacity.admit(args.members.as_slice(), &[DEFAULT_MEMBERS]).0.is_empty() {
+    if capacity.admit(args.members.as_slice(), &[DEFAULT_MEMBERS], tell).0.is_empty() {
         return Err(Failure::fault("nothing was measured: name a size with --members"));
     }
     let timeout = args.rtt * ROUND_TRIPS_PER_TIMEOUT;

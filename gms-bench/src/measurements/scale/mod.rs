@@ -171,7 +171,7 @@ pub(crate) fn command(args: &ScaleArgs) -> Result<(), Failure> {
         is_optimised: !(cfg!(debug_assertions) && runs_this_build),
         member_timeout: args.member_timeout,
     };
-    let (sizes, skipped) = capacity.admit(&args.members, &DEFAULT_SIZES);
+    let (sizes, skipped) = capacity.admit(&args.members, &DEFAULT_SIZES, tell);
     let obstacle = lab_obstacle(args.loopback);
     if let Some(obstacle) = &obstacle {
         tell(&format!("left out: traffic and the lost host: {obstacle}"));
