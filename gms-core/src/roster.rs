@@ -170,6 +170,10 @@ impl Roster {
         if facts.isolated || has_rejoined {
             self.heals_until = now + timing.removal_silence();
         }
+        if has_rejoined && !facts.is_members_only {
+            // The roster is not updated between two incarnations, so it missed that part of the outage.
+            self.held.iter_mut().for_each(|it| it.since = now);
+        }
         if is_same {
             return false;
         }
@@ -288,4 +292,35 @@ pub(crate) fn left_as_planned(member: &Member, changes: &[&ViewChange]) -> bool 
         change.left.iter().chain(change.expelled.iter().map(|it| &it.member)).any(|it| it.id == member.id)
     };
     member.replica().is_some_and(|it| it.leaves) || changes.iter().any(is_ordered)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::*;
+
+    #[test]
+    //= docs/protocol.md#fd-41
+    fn a_hold_outlasts_an_outage_between_two_incarnations() {
+        let (mut roster, warned) = (Roster::default(), BTreeSet::new());
+        let hearing = Hearing { warned: &warned, overdue: Vec::new(), deaf_since: None, is_followed: true };
+        let update = |roster: &mut Roster, millis, view: &View, me| {
+            let facts = Facts::since(at(millis), view.clone(), me);
+            roster.follow_cluster(&facts, true);
+            roster.update(&facts, &hearing, &[], &mut Outbox::default());
+            roster.held().any(|it| it.id == id(3))
+        };
+        let rejoin = |view: &View, gone: &[u8], me| {
+            let joined = vec![member(me).into()];
+            view.apply(&Change { joined, ..leaving(view, gone) }).unwrap()
+        };
+        let first = view_with(5, 3, timing());
+        assert!(!update(&mut roster, 0, &first, 4));
+        let second = rejoin(&first, &[3, 4], 5);
+        assert!(update(&mut roster, 1_000, &second, 5));
+        roster.doubts.hold(at(1_000), id(3), Sign::Answers, 5);
+        let third = rejoin(&second, &[5], 6);
+        assert!(update(&mut roster, 20_000, &third, 6));
+        assert!(!update(&mut roster, 26_000, &third, 6), "the hold still has its limit");
+    }
 }

@@ -134,8 +134,8 @@ impl Doubts {
             self.all.entry(*id).or_default();
         }
         // Voters that have just been cut off from us list our whole side, until they have heard each member.
-        let missed = facts.view.voters().filter(|it| is_unheard(&it.id)).count();
-        if hearing.is_followed && missed * 2 >= facts.view.seats() {
+        let missed = facts.view.voters().filter(|it| is_unheard(&it.id));
+        if hearing.is_followed && missed.count() * 2 >= facts.view.seats() {
             self.distrusts_lists_until = facts.now + facts.timing().short_silence();
         }
         // Our own warnings have been overdue first, so only those from a list make new entries here.
