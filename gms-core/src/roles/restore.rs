@@ -107,9 +107,14 @@ impl Restorer {
     fn missing<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
         // The `witness` is the member with the newest schedules, if it is not a voter. It is asked
         // in addition to the voters.
-        let witness =
-            view.records().max_by_key(|m| Summary::schedules_token(m)).filter(|m| !view.is_voter(&m.id));
-        let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witness);
+        let rank = |m: &&Member| Summary::schedules_token(m);
+        let witness = view.records().max_by_key(rank);
+        // A member of an older release ranks too high if its schedules are inherited.
+        //= docs/protocol.md#wr-20
+        let rival = view.records().filter(|m| Summary::is_dated(m)).max_by_key(rank);
+        let rival = rival.filter(|_| !witness.is_some_and(Summary::is_dated));
+        let witnesses = witness.into_iter().chain(rival).filter(|m| !view.is_voter(&m.id));
+        let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witnesses);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }
 

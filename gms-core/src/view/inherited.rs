@@ -49,6 +49,11 @@ impl Summary {
         }
     }
 
+    /// Whether `member` says that its schedules are older than its snapshot.
+    pub(crate) fn is_dated(member: &Member) -> bool {
+        member.extension::<Dated>().is_some()
+    }
+
     /// Returns the token by which the schedules in the snapshot of `member` rank, if it has any.
     ///
     /// A cluster that ends before it has restored any gives its members new tokens, but leaves each

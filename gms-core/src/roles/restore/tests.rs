@@ -205,4 +205,8 @@ fn the_witness_has_the_newest_schedules() {
         assert_eq!(Summary::of(new.facts.view.member(&id(n)).unwrap()), Some(snapshot.summary()));
     }
     assert!(new.tracker.restorer.missing(&new.facts.view).map(|member| member.id).eq([id(3)]));
+    // A member of an older release does not date its schedules, and so outranks the right witness.
+    let summary = Summary::of(new.facts.view.member(&id(4)).unwrap());
+    new.install(new.amended(&id(4), |member| member.set_extension(summary.as_ref())));
+    assert!(new.tracker.restorer.missing(&new.facts.view).map(|member| member.id).eq([id(4), id(3)]));
 }
