@@ -1,7 +1,7 @@
 //! Times how long a cluster takes to agree on a new view.
 //!
-//! The cases are a killed member, a graceful leave, and many members that join at once. `transports`
-//! has freezes, and kills among 10 and 100.
+//! The cases are a killed member, the warning of a frozen one, a graceful leave, and many members
+//! that join at once. `transports` has freezes among 3 and 10, and kills among 10 and 100.
 //!
 //! The results are elapsed time, not CPU time. Clusters are slow to form, so each case has only ten
 //! samples. Use `gms-bench compare` for more.
@@ -39,6 +39,7 @@ fn main() -> ExitCode {
     common::program::main(|cases| {
         // With the same name as in `transports`, each program would overwrite the other's chart.
         cases.kills("kill to removal, other sizes", &[3, 50]);
+        cases.warnings("freeze to warning, other sizes", &[30, 100]);
         cases
             .each("leave to the last view", None, &[3, 10, 50], |_, transport, size| leaves(transport, size));
         cases.each("joins at once to the last view", None, &[10, 50], |_, transport, size| {

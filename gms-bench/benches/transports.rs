@@ -13,8 +13,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     common::program::main(|cases| {
         cases.kills("kill to removal", &[10, 100]);
-        // Waiting for ten removals among 100 would take a minute for each transport.
-        cases.freezes(&[3, 10], &[100]);
+        cases.freezes(&[3, 10]);
         cases.throughput(&[10, 100, 1_000]);
     })
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
-use gms_bench::harness::{Factory, Failure, tell};
+use gms_bench::harness::{Factory, Failure, Interrupt, tell};
 use gms_bench::measurements::detection::{Recipe, time_freezes, time_kills, time_warnings};
 use gms_bench::measurements::summary::{Figure, SAMPLES, Summary};
 use gms_bench::measurements::throughput;
@@ -32,6 +32,7 @@ pub(crate) struct Cases {
     /// This program, which also runs the members.
     pub(crate) program: PathBuf,
     pub(crate) summary: Summary,
+    pub(crate) interrupt: Interrupt,
 }
 
 impl Cases {
@@ -57,13 +58,15 @@ impl Cases {
             }
             for &factory in &self.transports {
                 let bench = env!("CARGO_BIN_EXE_gms-bench").as_ref();
-                let recipe = Recipe { bench, program: &self.program, transport: factory.name, timeout: T };
+                let (program, interrupt) = (&self.program, &self.interrupt);
+                let recipe = Recipe { bench, program, transport: factory.name, timeout: T, interrupt };
                 let (mut samples, mut calls) = (Vec::new(), 0);
                 group.bench_function(BenchmarkId::new(factory.name, size), |bencher| {
                     // Only a case that passes the filter gets here.
                     if samples.is_empty() {
-                        samples = retry(|| measure(recipe, factory, size));
+                        samples = retry(interrupt, || measure(recipe, factory, size));
                     }
+                    exit_on(interrupt);
                     calls += 1;
                     bencher.iter_custom(|iterations| {
                         std::thread::sleep(REPLAY);
@@ -117,26 +120,25 @@ impl Cases {
         self.each(name, Some(Figure::Kill), sizes, |recipe, _, size| time_kills(recipe, size));
     }
 
-    /// Times the warning and the removal in `small` clusters, but only the warning in `large` ones.
-    pub(crate) fn freezes(&mut self, small: &[usize], large: &[usize]) {
+    /// Times the warning and the removal. Each freeze has its own cluster, so the sizes must be small.
+    pub(crate) fn freezes(&mut self, sizes: &[usize]) {
         // Each freeze gives both times, so the second group reuses the freezes of the first.
         let mut known: BTreeMap<&str, Vec<Vec<[Duration; 2]>>> = BTreeMap::new();
-        let mut measure = |stage: usize, recipe: Recipe<'_>, factory: Factory, size| {
-            let Some(index) = small.iter().position(|it| *it == size) else {
-                return time_warnings(recipe, size);
-            };
-            let freezes = known.entry(factory.name).or_default();
-            if freezes.is_empty() {
-                *freezes = time_freezes(recipe, small)?;
-            }
-            Ok(freezes[index].iter().map(|times| times[stage]).collect())
-        };
-        let all = [small, large].concat();
-        for (stage, figure, sizes) in [(0, Figure::Warning, &all[..]), (1, Figure::Freeze, small)] {
+        for (stage, figure) in [Figure::Warning, Figure::Freeze].into_iter().enumerate() {
             self.each(&figure.to_string(), Some(figure), sizes, |recipe, factory, size| {
-                measure(stage, recipe, factory, size)
+                let freezes = known.entry(factory.name).or_default();
+                if freezes.is_empty() {
+                    *freezes = time_freezes(recipe, sizes)?;
+                }
+                let index = sizes.iter().position(|it| *it == size).expect("it is one of these sizes");
+                Ok(freezes[index].iter().map(|times| times[stage]).collect())
             });
         }
+    }
+
+    /// Times only the warning, in one cluster of each size.
+    pub(crate) fn warnings(&mut self, name: &str, sizes: &[usize]) {
+        self.each(name, Some(Figure::Warning), sizes, |recipe, _, size| time_warnings(recipe, size));
     }
 
     pub(crate) fn throughput(&mut self, sizes: &[usize]) {
@@ -148,7 +150,17 @@ impl Cases {
     }
 }
 
-fn retry<T>(mut measure: impl FnMut() -> Result<T, Failure>) -> T {
+/// Criterion can't be told to stop. Call this only between measurements, when no cluster has a folder.
+fn exit_on(interrupt: &Interrupt) {
+    if let Err(failure) = interrupt.check() {
+        tell(&format!("\ngms-bench: {failure}"));
+        std::process::exit(130);
+    }
+}
+
+fn retry<T>(interrupt: &Interrupt, mut measure: impl FnMut() -> Result<T, Failure>) -> T {
+    // Ctrl-C also ends the members, so it can show as any failure.
+    let mut measure = || measure().inspect_err(|_| exit_on(interrupt));
     for _ in 1..TRIES {
         match measure() {
             Ok(samples) => return samples,

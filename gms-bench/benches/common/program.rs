@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use gms_bench::harness::member::{self, MemberArgs};
-use gms_bench::harness::{Failure, myself, print, raise_descriptors, tell};
+use gms_bench::harness::{Failure, Interrupt, myself, print, raise_descriptors, tell};
 use gms_bench::measurements::summary::Summary;
 use gms_bench::measurements::throughput::{self, PeersArgs};
 
@@ -41,6 +41,7 @@ fn measure(benchmarks: fn(&mut Cases)) -> Result<(), Failure> {
         transports: transports::chosen()?,
         program: myself()?,
         summary: Summary::default(),
+        interrupt: Interrupt::on_signals()?,
     };
     benchmarks(&mut cases);
     cases.criterion.final_summary();

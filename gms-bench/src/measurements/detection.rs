@@ -43,6 +43,8 @@ pub struct Recipe<'a> {
     pub transport: &'a str,
     /// The member timeout.
     pub timeout: Duration,
+    /// Ends the measurement early.
+    pub interrupt: &'a Interrupt,
 }
 
 /// Returns the times from [`SAMPLES`] kills to their removals.
@@ -106,7 +108,8 @@ pub fn time_freezes(recipe: Recipe<'_>, sizes: &[usize]) -> Result<Vec<Vec<[Dura
 /// The cluster does not form, or the freeze is not noticed.
 pub fn time_freeze(bench: &Path, tuning: Tuning, size: usize) -> Result<[Duration; 2], Failure> {
     let timeout = Duration::from_millis(tuning.member_timeout_ms);
-    let recipe = Recipe { bench, program: bench, transport: tuning.carrier.name(), timeout };
+    let interrupt = &Interrupt::default();
+    let recipe = Recipe { bench, program: bench, transport: tuning.carrier.name(), timeout, interrupt };
     Cluster::start(recipe, size, &["--warnings"])?.time_freeze(0.5)
 }
 
@@ -146,9 +149,9 @@ struct Cluster {
 impl Cluster {
     /// Starts members with these extra `flags`, and waits until each sees all.
     fn start(recipe: Recipe<'_>, size: usize, flags: &[&str]) -> Result<Self, Failure> {
-        let Recipe { bench, program, transport, timeout } = recipe;
+        let Recipe { bench, program, transport, timeout, interrupt } = recipe;
         let setup = Setup { bench: bench.into(), ..Setup::without_gms(size, timeout)? };
-        let (hosts, seeds) = (Hosts::new(setup, Interrupt::default())?, seeds_among(size));
+        let (hosts, seeds) = (Hosts::new(setup, interrupt.clone())?, seeds_among(size));
         let timeout_flag = format!("--member-timeout={}ms", timeout.as_millis());
         let common = [&["member", "--transport", transport, &timeout_flag, "--contacts"], flags].concat();
         let words = |hosts: &Hosts, place| {

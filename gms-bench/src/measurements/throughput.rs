@@ -26,7 +26,7 @@ use tokio::runtime::Runtime;
 use super::detection::Recipe;
 use super::limits::Rate;
 use super::summary::SAMPLES;
-use crate::harness::{Factory, Failure, Hosts, Interrupt, Setup};
+use crate::harness::{Factory, Failure, Hosts, Setup};
 use member::Member;
 use peers::Peers;
 
@@ -55,7 +55,7 @@ pub struct PeersArgs {
 /// A transport fails, or the member gets no heartbeats.
 pub fn measure(recipe: Recipe<'_>, factory: Factory, peers: usize) -> Result<Vec<Rate>, Failure> {
     let setup = Setup { bench: recipe.bench.into(), ..Setup::without_gms(1, recipe.timeout)? };
-    let (hosts, runtime) = (Hosts::new(setup, Interrupt::default())?, runtime()?);
+    let (hosts, runtime) = (Hosts::new(setup, recipe.interrupt.clone())?, runtime()?);
     let measured = runtime.block_on(async {
         let transport = open(factory).await?;
         let me = transport.endpoint().addr.to_string();
