@@ -12,6 +12,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::facts::contacts::{Contact, Record};
@@ -377,12 +378,26 @@ impl LatePeer {
         // Slightly late timers must not add up.
         self.next_at = (self.next_at + step(facts) / 2).max(facts.now + step(facts) / 3);
         if self.attempts >= ATTEMPTS
-            && let Some(rtt) = facts.contacts.get(&self.id).and_then(|record| record.link().rtt())
+            && let Some(rtt) = facts.contacts.get(&self.id).and_then(|record| round_trip(facts, record))
         {
             // A pause can inflate the measured round trip, so limit it.
             self.next_at = self.next_at.max(facts.now + (rtt * 2).min(facts.timing().heartbeat_interval));
         }
     }
+}
+
+/// Returns the round trip to a peer, if it is known.
+///
+/// Only our own datagrams measure it. If the peer gets no heartbeats from us, the last sample may be
+/// from a slow spell that is long over. The links to the voters are then a better guess.
+fn round_trip(facts: &Facts, record: &Record) -> Option<Duration> {
+    let rtt = record.link().rtt()?;
+    let is_old = record.acked(|_| true).is_none_or(|at| facts.now.since(at) > facts.timing().member_timeout);
+    if !is_old || !record.is_expected() || record.is_mutual() {
+        return Some(rtt);
+    }
+    let to_voters = facts.view.voters().filter_map(|voter| facts.contacts.get(&voter.id)?.link().rtt());
+    Some(to_voters.max().map_or(rtt, |longest| longest.min(rtt)))
 }
 
 fn is_remote(facts: &Facts, index: usize) -> bool {
