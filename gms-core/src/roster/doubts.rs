@@ -202,7 +202,8 @@ impl Doubts {
     /// Starts the probes that are due, for the longest unprobed members of `list` first.
     pub(super) fn probe(&mut self, facts: &Facts, hearing: &Hearing<'_>, list: &View, out: &mut Outbox) {
         let (now, me, interval) = (facts.now, facts.me.id, facts.timing().heartbeat_interval);
-        let lacks_majority = facts.isolated || !facts.hears_majority;
+        // Missing voters show that long before the lease ends, and before the next peer's warning.
+        let lacks_majority = facts.isolated || !facts.hears_majority || now < self.distrusts_lists_until;
         let probes_all =
             facts.is_members_only && reach::is_small(list) || hearing.is_followed && lacks_majority;
         let is_wanted = |it: &Doubt| {

@@ -80,9 +80,21 @@ fn random_days_that_once_failed_stay_fixed() {
 //= docs/protocol.md#fd-40
 //= docs/protocol.md#fd-41
 fn rare_moments_of_outages_stay_fixed() {
-    let names = ["replicas-204000060", "replicas-305000155", "members-only-305000477", "mixed-305000027"];
+    let names = [
+        "replicas-204000060",
+        "replicas-305000155",
+        "members-only-305000477",
+        "mixed-305000027",
+        "replicas-507000012",
+    ];
     let days = names.map(|name| (name.to_owned(), load(format!("regressions/days/{name}.toml")).0));
     in_parallel(&days, assert_holds);
+}
+
+#[test]
+//= docs/protocol.md#fd-36
+fn a_slow_spell_delays_no_later_warning() {
+    assert_holds(&("mixed-507000062".to_owned(), load("regressions/days/mixed-507000062.toml").0));
 }
 
 #[test]
