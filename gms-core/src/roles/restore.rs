@@ -111,9 +111,9 @@ impl Restorer {
         let witness = view.records().max_by_key(rank);
         // A member of an older release ranks too high if its schedules are inherited.
         //= docs/protocol.md#wr-20
-        let rival = view.records().filter(|m| Summary::is_dated(m)).max_by_key(rank);
-        let rival = rival.filter(|_| !witness.is_some_and(Summary::is_dated));
-        let witnesses = witness.into_iter().chain(rival).filter(|m| !view.is_voter(&m.id));
+        let dated = view.records().filter(|m| Summary::is_dated(m)).max_by_key(rank);
+        let dated = dated.filter(|_| !witness.is_some_and(Summary::is_dated));
+        let witnesses = witness.into_iter().chain(dated).filter(|m| !view.is_voter(&m.id));
         let sources = view.voters().filter(|m| Summary::of(m).is_some()).chain(witnesses);
         sources.filter(|m| !self.snapshots.contains_key(&m.id))
     }
