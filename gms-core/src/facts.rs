@@ -16,8 +16,8 @@ use crate::facts::contacts::Contacts;
 use crate::facts::seat_clocks::{Clocks, SeatClocks};
 use crate::member::{Member, MemberId};
 use crate::time::{Timestamp, WallClock};
-use crate::view::View;
 use crate::view::reach;
+use crate::view::{View, ViewId};
 
 /// The facts at one moment.
 #[derive(Clone, Debug)]
@@ -159,6 +159,11 @@ impl Facts {
     /// Whether `id` was seen to hold the installed view.
     pub(crate) fn has_shown_view(&self, id: &MemberId) -> bool {
         self.contacts.get(id).is_some_and(|record| record.newest_view() >= self.view.id())
+    }
+
+    /// Whether `id` was seen to hold a view, and so is no longer joining.
+    pub(crate) fn has_shown_any_view(&self, id: &MemberId) -> bool {
+        self.contacts.get(id).is_some_and(|record| record.newest_view() != ViewId::NONE)
     }
 
     /// Returns the id and name of a member, for an event.

@@ -7,6 +7,7 @@
 //! A leaver stops as soon as it learns of its removal, and its vote is lost with it. So it gets
 //! the view only after a majority of the voters has installed it.
 
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -166,16 +167,19 @@ impl ViewTransfer {
     ) {
         self.broadcast_at = facts.now;
         let is_in_next = next.contains(&facts.me.id);
+        // A member of the last view may still be fetching it, and would leave the joiner without an answer.
+        let has_a_view = |id: &MemberId| facts.has_shown_any_view(id) && old.contains(id);
+        let givers = LazyCell::new(|| facts.others().filter(|it| has_a_view(&it.id)).count());
         let mut joiners = 0;
         for m in next.records().filter(|m| !facts.is_me(&m.id)) {
             let body = if old.contains(&m.id) {
                 FrameBody::Install(Installation::Changes(vec![decided.clone()]))
             } else if is_in_next {
                 joiners += 1;
-                // Once every old member has its share of joiners, use only voters.
+                // Once every giver has its share of joiners, use only voters.
                 //= docs/protocol.md#lv-5
-                let is_crowd = joiners > JOINERS_PER_GIVER * (old.len() - 1);
-                let may_give = |id: &MemberId| if is_crowd { old.is_voter(id) } else { old.contains(id) };
+                let is_crowd = joiners > JOINERS_PER_GIVER * *givers;
+                let may_give = |id: &MemberId| has_a_view(id) && (!is_crowd || old.is_voter(id));
                 self.welcome(facts, &m.id, &|id| may_give(id) && !is_suspect(id))
             } else {
                 FrameBody::Install(whole_view(facts, next))
@@ -206,18 +210,30 @@ mod tests {
     use super::*;
     use crate::testing::*;
 
-    //= docs/protocol.md#lv-5
-    #[test]
-    fn voters_give_a_crowd_its_view() {
+    /// How many of 100 joiners go to members 1 to 3, of which the coordinator has `heard` some. Two of them vote.
+    fn referrals(heard: &[u8]) -> [usize; 3] {
         let old = large_view(4, 3, 3);
         let joined = (4..104).map(|n| member(n).into()).collect();
         let (next, decided) = decided(&old, Change { joined, ..Change::empty(&old, id(0)) });
-        let (facts, mut out) = (Facts::of(View::clone(&next), 0), Outbox::default());
+        let (mut facts, mut out) = (Facts::of(View::clone(&next), 0), Outbox::default());
+        heard.iter().for_each(|n| facts.hears(1, *n, 1));
         ViewTransfer::default().announce_decision(&facts, (&old, &next), &decided, &|_| false, &mut out);
         let sent = frames(&mut out);
         let givers = sent.iter().filter_map(pick!((_, FrameBody::Admitted { giver, .. }) => *giver));
         let named = |n| givers.clone().filter(|giver| *giver == id(n)).count();
-        assert_eq!([1, 2, 3].map(named), [48, 48, 4]);
+        [1, 2, 3].map(named)
+    }
+
+    //= docs/protocol.md#lv-5
+    #[test]
+    fn voters_give_a_crowd_its_view() {
+        assert_eq!(referrals(&[1, 2, 3]), [48, 48, 4]);
+    }
+
+    //= docs/protocol.md#lv-5
+    #[test]
+    fn a_member_without_a_view_gives_none() {
+        assert_eq!(referrals(&[1, 2]), [50, 50, 0]);
     }
 
     //= docs/protocol.md#lv-7
