@@ -300,10 +300,39 @@ mod tests {
     use crate::testing::*;
 
     #[test]
+    //= docs/protocol.md#fd-40
+    fn a_list_just_after_a_short_cut_waits_for_an_interval() {
+        let is_dropped = |late: &[u8], millis| {
+            let mut roster = Roster::default();
+            let mut update = |millis, late: &[u8], warned| {
+                let (overdue, late) = (Vec::new(), late.iter().map(|n| id(*n)).collect());
+                let hearing = Hearing { warned, overdue, late, deaf_since: None, is_followed: true };
+                let facts = Facts::since(at(millis), view_with(6, 3, timing()), 4);
+                roster.update(&facts, &hearing, &[], &mut Outbox::default());
+            };
+            let (none, listed) = (BTreeSet::new(), BTreeSet::from([id(5)]));
+            update(0, late, &none);
+            update(50, &[], &listed);
+            update(millis, &[], &listed);
+            roster.shown.quiet == [id(5)]
+        };
+        let interval = timing().heartbeat_interval.as_millis() as u64;
+        assert!(!is_dropped(&[0, 1], interval - 1));
+        assert!(is_dropped(&[0, 1], interval));
+        assert!(is_dropped(&[0, 3], 50), "one late voter is no cut");
+    }
+
+    #[test]
     //= docs/protocol.md#fd-41
     fn a_hold_outlasts_an_outage_between_two_incarnations() {
         let (mut roster, warned) = (Roster::default(), BTreeSet::new());
-        let hearing = Hearing { warned: &warned, overdue: Vec::new(), deaf_since: None, is_followed: true };
+        let hearing = Hearing {
+            warned: &warned,
+            overdue: Vec::new(),
+            late: Vec::new(),
+            deaf_since: None,
+            is_followed: true,
+        };
         let update = |roster: &mut Roster, millis, view: &View, me| {
             let facts = Facts::since(at(millis), view.clone(), me);
             roster.follow_cluster(&facts, true);

@@ -34,6 +34,8 @@ pub(crate) struct Hearing<'a> {
     pub(crate) warned: &'a BTreeSet<MemberId>,
     /// The peers whose warning is near. Probing them now spares a restarted one that warning.
     pub(crate) overdue: Vec<MemberId>,
+    /// The peers that have missed a heartbeat and a request. Packet loss often explains that.
+    pub(crate) late: Vec<MemberId>,
     /// Since when no other host has been heard.
     pub(crate) deaf_since: Option<Timestamp>,
     pub(crate) is_followed: bool,
@@ -134,9 +136,16 @@ impl Doubts {
             self.all.entry(*id).or_default();
         }
         // Voters that have just been cut off from us list our whole side, until they have heard each member.
-        let missed = facts.view.voters().filter(|it| is_unheard(&it.id));
-        if hearing.is_followed && missed.count() * 2 >= facts.view.seats() {
+        let misses_half = |is_missed: &dyn Fn(&MemberId) -> bool| {
+            hearing.is_followed
+                && facts.view.voters().filter(|it| is_missed(&it.id)).count() * 2 >= facts.view.seats()
+        };
+        if misses_half(&is_unheard) {
             self.distrusts_lists_until = facts.now + facts.timing().short_silence();
+        } else if misses_half(&|id| is_unheard(id) || hearing.late.contains(id)) {
+            // The cut may end before they are overdue. Loss looks the same, so this delays a warning less.
+            let until = facts.now + facts.timing().heartbeat_interval;
+            self.distrusts_lists_until = self.distrusts_lists_until.max(until);
         }
         // Our own warnings have been overdue first, so only those from a list make new entries here.
         let excused_until = if doubts_all { Timestamp::ZERO } else { self.distrusts_lists_until };

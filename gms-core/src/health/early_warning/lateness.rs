@@ -94,6 +94,11 @@ impl Lateness {
         self.late.iter().filter(|peer| peer.attempts > ATTEMPTS / 2).map(|peer| peer.id)
     }
 
+    /// Returns the late peers that have missed a request too.
+    pub(super) fn asked_again(&self) -> impl Iterator<Item = MemberId> {
+        self.late.iter().filter(|peer| peer.attempts > 1).map(|peer| peer.id)
+    }
+
     /// Whether we would find `id` silent after a single missed heartbeat.
     pub(super) fn is_prompt_about(&self, facts: &Facts, id: &MemberId) -> bool {
         self.asks && facts.contacts.get(id).is_some_and(|it| it.is_expected() && !is_new(it))
