@@ -128,7 +128,7 @@ impl EarlyWarning {
     /// Returns who is unheard, for the roster.
     pub(crate) fn hearing(&self) -> Hearing<'_> {
         let (overdue, deaf_since) = (self.own.overdue().collect(), self.own.deaf_since);
-        let late = self.own.asked_again().collect();
+        let late = self.own.still_late().collect();
         Hearing { warned: &self.warned, overdue, late, deaf_since, is_followed: self.is_followed }
     }
 

@@ -7,7 +7,6 @@
 //! A leaver stops as soon as it learns of its removal, and its vote is lost with it. So it gets
 //! the view only after a majority of the voters has installed it.
 
-use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -169,16 +168,15 @@ impl ViewTransfer {
         let is_in_next = next.contains(&facts.me.id);
         // A member of the last view may still be fetching it, and would leave the joiner without an answer.
         let has_a_view = |id: &MemberId| facts.has_shown_any_view(id) && old.contains(id);
-        let givers = LazyCell::new(|| facts.others().filter(|it| has_a_view(&it.id)).count());
         let mut joiners = 0;
         for m in next.records().filter(|m| !facts.is_me(&m.id)) {
             let body = if old.contains(&m.id) {
                 FrameBody::Install(Installation::Changes(vec![decided.clone()]))
             } else if is_in_next {
                 joiners += 1;
-                // Once every giver has its share of joiners, use only voters.
+                // Once the joiners exceed a share for every old member, use only voters.
                 //= docs/protocol.md#lv-5
-                let is_crowd = joiners > JOINERS_PER_GIVER * *givers;
+                let is_crowd = joiners > JOINERS_PER_GIVER * (old.len() - 1);
                 let may_give = |id: &MemberId| has_a_view(id) && (!is_crowd || old.is_voter(id));
                 self.welcome(facts, &m.id, &|id| may_give(id) && !is_suspect(id))
             } else {

@@ -34,7 +34,7 @@ pub(crate) struct Hearing<'a> {
     pub(crate) warned: &'a BTreeSet<MemberId>,
     /// The peers whose warning is near. Probing them now spares a restarted one that warning.
     pub(crate) overdue: Vec<MemberId>,
-    /// The peers that have missed a heartbeat and a request. Packet loss often explains that.
+    /// The late peers that are past their first attempt. Packet loss often explains that.
     pub(crate) late: Vec<MemberId>,
     /// Since when no other host has been heard.
     pub(crate) deaf_since: Option<Timestamp>,

@@ -94,8 +94,8 @@ impl Lateness {
         self.late.iter().filter(|peer| peer.attempts > ATTEMPTS / 2).map(|peer| peer.id)
     }
 
-    /// Returns the late peers that have missed a request too.
-    pub(super) fn asked_again(&self) -> impl Iterator<Item = MemberId> {
+    /// Returns the late peers that are past their first attempt.
+    pub(super) fn still_late(&self) -> impl Iterator<Item = MemberId> {
         self.late.iter().filter(|peer| peer.attempts > 1).map(|peer| peer.id)
     }
 
