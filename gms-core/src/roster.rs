@@ -299,14 +299,20 @@ mod tests {
     use super::*;
     use crate::testing::*;
 
+    fn hears_all() -> Hearing<'static> {
+        static NONE: BTreeSet<MemberId> = BTreeSet::new();
+        let (overdue, late) = (Vec::new(), Vec::new());
+        Hearing { warned: &NONE, silent: &NONE, overdue, late, deaf_since: None, is_followed: true }
+    }
+
     #[test]
     //= docs/protocol.md#fd-40
     fn a_list_just_after_a_short_cut_waits_for_an_interval() {
         let is_dropped = |late: &[u8], millis| {
             let mut roster = Roster::default();
             let mut update = |millis, late: &[u8], warned| {
-                let (overdue, late) = (Vec::new(), late.iter().map(|n| id(*n)).collect());
-                let hearing = Hearing { warned, overdue, late, deaf_since: None, is_followed: true };
+                let late = late.iter().map(|n| id(*n)).collect();
+                let hearing = Hearing { warned, late, ..hears_all() };
                 let facts = Facts::since(at(millis), view_with(6, 3, timing()), 4);
                 roster.update(&facts, &hearing, &[], &mut Outbox::default());
             };
@@ -325,14 +331,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#fd-41
     fn a_hold_outlasts_an_outage_between_two_incarnations() {
-        let (mut roster, warned) = (Roster::default(), BTreeSet::new());
-        let hearing = Hearing {
-            warned: &warned,
-            overdue: Vec::new(),
-            late: Vec::new(),
-            deaf_since: None,
-            is_followed: true,
-        };
+        let (mut roster, hearing) = (Roster::default(), hears_all());
         let update = |roster: &mut Roster, millis, view: &View, me| {
             let facts = Facts::since(at(millis), view.clone(), me);
             roster.follow_cluster(&facts, true);

@@ -128,8 +128,8 @@ impl EarlyWarning {
     /// Returns who is unheard, for the roster.
     pub(crate) fn hearing(&self) -> Hearing<'_> {
         let (overdue, deaf_since) = (self.own.overdue().collect(), self.own.deaf_since);
-        let late = self.own.still_late().collect();
-        Hearing { warned: &self.warned, overdue, late, deaf_since, is_followed: self.is_followed }
+        let (silent, late) = (self.own.silent(), self.own.still_late().collect());
+        Hearing { warned: &self.warned, silent, overdue, late, deaf_since, is_followed: self.is_followed }
     }
 
     /// Returns since when we have not heard a peer that we poll.

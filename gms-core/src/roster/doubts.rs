@@ -32,6 +32,8 @@ const TOGETHER: u32 = 2;
 #[derive(Debug)]
 pub(crate) struct Hearing<'a> {
     pub(crate) warned: &'a BTreeSet<MemberId>,
+    /// The peers that this member finds silent itself. Other warnings come from the voters' lists.
+    pub(crate) silent: &'a BTreeSet<MemberId>,
     /// The peers whose warning is near. Probing them now spares a restarted one that warning.
     pub(crate) overdue: Vec<MemberId>,
     /// The late peers that are past their first attempt. Packet loss often explains that.
@@ -197,6 +199,8 @@ impl Doubts {
         let is_quiet = |id: &MemberId, doubt: &Doubt| match doubt.sign {
             Sign::Unknown => false,
             Sign::Answers if facts.now < doubt.excused_until => false,
+            // The doubt may be older than the list, as when we heard nobody during the cut.
+            Sign::Answers if facts.now < self.distrusts_lists_until && !hearing.silent.contains(id) => false,
             // An answer excuses only a new incarnation from heartbeats, unless we get none from anybody.
             Sign::Answers => doubt.is_itself && hearing.warned.contains(id) && hearing.deaf_since.is_none(),
             Sign::Refuses => true,
