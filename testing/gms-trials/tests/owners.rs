@@ -119,8 +119,8 @@ fn the_comparison_sees_a_second_owner() {
     let run = Command::new(env!("CARGO_BIN_EXE_gms-trials")).args(flags.split(' ')).output().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
     let has = |row, stopped| said.lines().any(|line| line.contains(row) && line.ends_with(stopped));
-    assert!(run.status.success() && has("| GMS, default | 0 of 1 |", "| 1 of 1 |"), "{said}");
-    assert!(has("| keepalived, default | 0 of 1 |", "| 0 of 1 |"), "{said}");
+    assert!(run.status.success() && has("| GMS, default | 1 |", "| 1 of 1 |"), "{said}");
+    assert!(has("| keepalived, default | 1 |", "| 0 of 1 |"), "{said}");
 }
 
 /// The first round of `kill`, the only one here, kills all processes of `gms`.
