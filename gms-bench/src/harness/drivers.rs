@@ -92,8 +92,7 @@ pub(crate) fn trials() -> Result<PathBuf, Failure> {
 /// Builds `package`. `way_out` is what to suggest if the build fails.
 fn cargo_build(package: &str, profile: &str, target: &Path, way_out: &str) -> Result<(), Failure> {
     tell(&format!("building {package}; the first time takes some minutes"));
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let status = Command::new(cargo)
+    let status = cargo()
         .args(["build", "--profile", profile, "--locked", "--quiet", "--manifest-path"])
         .arg(workspace().join(package).join("Cargo.toml"))
         .arg("--target-dir")
@@ -106,6 +105,18 @@ fn cargo_build(package: &str, profile: &str, target: &Path, way_out: &str) -> Re
         return Err(Failure::fault(format!("{package} could not be built: see above, or use {way_out}")));
     }
     Ok(())
+}
+
+/// Returns Cargo as a shell would start it.
+pub fn cargo() -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // `cargo run` describes this package in variables that the build script of ring watches. Cargo would
+    // compile ring and all its users again, and once more in the next build from a shell.
+    let is_ours = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_ours)) {
+        cargo.env_remove(name);
+    }
+    cargo
 }
 
 fn workspace() -> &'static Path {

@@ -214,7 +214,7 @@ impl Bench<'_> {
 
 /// [`CARGO_BENCH`], from any working directory.
 fn cargo_bench() -> Command {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut cargo = drivers::cargo();
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     // This is the same profile with a folder of its own, so Cargo leaves the running program alone.
     cargo.args(CARGO_BENCH.split(' ').skip(1)).args([
