@@ -115,7 +115,7 @@ go_module() {
     mkdir example && cd example
     example go >main.go
     go mod init example
-    go mod edit -require gms.invalid/gms@v0.1.9 -replace gms.invalid/gms=../module
+    go mod edit -require gms.invalid/gms@v0.1.10 -replace gms.invalid/gms=../module
     go build
 }
 
