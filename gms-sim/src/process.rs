@@ -104,6 +104,8 @@ pub struct Process {
     ended_at: Timestamp,
     /// Set if its clock stood still and it has had no chance to notice.
     deceived: Option<Nap>,
+    /// The list whose host names it has last looked up.
+    pub(crate) resolved_for: Option<SeedList>,
 }
 
 /// The name of `host` in the list of seeds, the voting members.
@@ -111,10 +113,16 @@ pub(crate) fn seed_name(host: Host) -> SeedName {
     SeedName::of_address(address(host, 0)).expect("hosts have usable addresses")
 }
 
+/// The same, spelled with the host's name.
+pub(crate) fn host_name(host: Host) -> SeedName {
+    SeedName::parse(&format!("h{host}:{PORT}")).expect("that is a valid name")
+}
+
 /// The host that a seed's name leads to.
 pub(crate) fn seed_host(name: &SeedName) -> Host {
-    let (host, _) = name.as_str().parse().ok().and_then(host_of).expect("simulated seeds are addresses");
-    host
+    let by_address = name.address().and_then(host_of).map(|(host, _)| host);
+    let by_name = || name.host_and_port().0.strip_prefix('h')?.parse().ok();
+    by_address.or_else(by_name).expect("simulated seeds are hosts")
 }
 
 /// The seed list that names these hosts.
@@ -179,6 +187,7 @@ impl Process {
             comes_back: false,
             ended_at: Timestamp::ZERO,
             deceived: None,
+            resolved_for: None,
         }
     }
 

@@ -7,6 +7,7 @@
 //!   and then single faults must take their promised times (`stopwatch`, `rows`, `outages`).
 //! - Where several clusters may work at once, they must become one after the healing (`reunion`).
 //!   Its single faults follow, or with members only, the deadlines of followers (`followers`).
+//! - Where hosts have their own `--join`, status must show a second cluster (`settings`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
@@ -15,6 +16,7 @@ mod outages;
 mod recovery;
 mod reunion;
 mod rows;
+mod settings;
 mod stopwatch;
 
 use std::ops::ControlFlow;
@@ -97,7 +99,8 @@ pub fn run_with(scenario: Scenario, meanwhile: impl FnMut(&World)) -> Result<Out
 /// As [`run`].
 pub fn run_watched(scenario: Scenario, spectator: &mut dyn Spectator) -> Result<Outcome, ScenarioError> {
     let mut flow = ControlFlow::Continue(());
-    let mut world = World::new_watched(scenario, invariants::all(), |world| {
+    let observers = if scenario.has_own_joins() { invariants::with_own_joins() } else { invariants::all() };
+    let mut world = World::new_watched(scenario, observers, |world| {
         flow = spectator.passes(world);
         flow
     })?;
@@ -133,6 +136,8 @@ impl Run<'_> {
         let (began, scenario) = (self.world.now(), self.world.scenario());
         if scenario.heal_for.is_zero() {
             return None;
+        } else if scenario.has_own_joins() {
+            return settings::judge(self);
         } else if scenario.may_split() {
             return reunion::judge(self);
         } else if scenario.is_day() {

@@ -20,6 +20,7 @@
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow`, `early_warning` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
+//! | half-right settings | `settings` |
 //! | other rules | `upgrades`, `last_word`, `bounded` |
 
 /// Implements [`Observer::name`], and [`Observer::tally`] for an invariant that counts in its field
@@ -70,6 +71,7 @@ mod roles;
 mod schedules;
 mod schedules_survive;
 mod seats;
+mod settings;
 mod stays_well;
 #[cfg(test)]
 mod testing;
@@ -93,6 +95,7 @@ pub(crate) use progress::{apart, lacks_majority};
 pub(crate) use replicas::untrue_list;
 pub(crate) use schedules::stalled_schedule;
 pub(crate) use schedules_survive::WAITS;
+pub(crate) use settings::names_host;
 
 /// All invariants, for one run.
 pub fn all() -> Vec<Box<dyn Observer>> {
@@ -139,5 +142,23 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<progress::Progress>::default(),
         Box::<stays_well::StaysWell>::default(),
         Box::<upgrades::NobodyIsLockedOut>::default(),
+    ]
+}
+
+/// The invariants for a run in which hosts have their own `--join`. The others assume one list of voters.
+pub(crate) fn with_own_joins() -> Vec<Box<dyn Observer>> {
+    vec![
+        Box::<settings::GivesWay>::default(),
+        Box::<settings::JoinersGetIn>::default(),
+        Box::<one_view_per_number::OneViewPerNumber>::default(),
+        Box::<views_go_on::ViewsGoOn>::default(),
+        Box::<majority_decides::MajorityDecides>::default(),
+        Box::<coordinator_proposes::CoordinatorProposes>::default(),
+        Box::<no_ghosts::NoGhosts>::default(),
+        Box::<fences_are_honest::FencesAreHonest>::default(),
+        Box::<one_cluster_acts::OneClusterActs>::default(),
+        Box::<leases_end::LeasesEnd>::default(),
+        Box::<gone_is_gone::GoneIsGone>::default(),
+        Box::<bounded::Bounded>::default(),
     ]
 }

@@ -60,7 +60,8 @@ impl Observer for OneClusterActs {
 /// forgot the member timeout. Lists that an operator changed or recovered are no excuse.
 pub(super) fn are_related(look: Look<'_>, a: &SeedList, b: &SeedList) -> Result<(), Exemption> {
     look.truth.timing_was_kept(look.now)?;
-    Exemption::DistantLists.when(!look.scenario.lists.is_empty() && !a.is_near(b))
+    let has_own_lists = !look.scenario.lists.is_empty() || look.scenario.has_own_joins();
+    Exemption::DistantLists.when(has_own_lists && !a.is_near(b))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 //! - [`restarts()`]: a schedule has to outlive its cluster.
 //! - [`crontabs()`]: operators run and edit several jobs.
 //! - [`replicas()`]: identical replicas come and go, and choose their own voters.
+//! - `settings`: operators roll out a `--join` that is only half right.
 
 mod clients;
 mod crontabs;
@@ -17,6 +18,7 @@ mod day;
 mod maintenance;
 mod replicas;
 mod restarts;
+mod settings;
 mod site;
 
 use std::collections::BTreeMap;
@@ -52,6 +54,7 @@ pub const KINDS: &[(&str, Generator)] = &[
     ("reunions", replicas::reunions),
     ("members-only", replicas::members_only),
     ("assumptions", assumptions),
+    ("settings", settings::settings),
 ];
 
 /// The family of faults that a generated scenario concentrates on.
@@ -277,6 +280,6 @@ mod tests {
         let steps = (0..100).flat_map(|seed| KINDS.iter().flat_map(move |(_, draw)| draw(seed).faults));
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 66, "{kinds:?}");
+        assert_eq!(kinds.len(), 67, "{kinds:?}");
     }
 }

@@ -70,6 +70,11 @@ impl Scenario {
                 Fault::KillProxy { host } if !self.has_proxy(host, *at) => {
                     Some(format!("host {host} has no proxy, start one with do = \"proxy\""))
                 }
+                Fault::Stopwatch { .. } | Fault::Replicas { .. } | Fault::MembersOnly
+                    if self.has_own_joins() =>
+                {
+                    Some(String::from("a scenario with `join` has fixed voters, and no stopwatch"))
+                }
                 Fault::Stopwatch { .. } => self.fault_of_day(),
                 Fault::CrashOn { after, .. } if after > SPAN_MAX => {
                     Some(format!("after is {after:?}: at most 1000h"))
@@ -202,6 +207,9 @@ pub(super) fn fault_of(fault: &Fault) -> Option<String> {
         Fault::SetSeeds { seeds, .. } if !(1..=SEEDS_MAX).contains(&seeds.len()) => {
             Some(format!("seeds is {seeds:?}: name 1 to {SEEDS_MAX} hosts"))
         }
+        Fault::Join { list, .. } if !(1..=SEEDS_MAX).contains(&list.len()) => {
+            Some(format!("list is {list:?}: name 1 to {SEEDS_MAX} hosts"))
+        }
         Fault::LimitWire { version, .. } if !(spoken.oldest.0..=spoken.newest.0).contains(version) => {
             Some(format!("version is {version}: this build speaks {spoken}"))
         }
@@ -305,6 +313,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::Starve { host, .. }
         | Fault::StopWorker { host }
         | Fault::NameHost { host }
+        | Fault::Join { host, .. }
         | Fault::ShutDown { host }
         | Fault::Bootstrap { host }
         | Fault::FalseBootstrap { host }

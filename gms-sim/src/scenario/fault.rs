@@ -508,4 +508,15 @@ pub enum Fault {
     },
     /// All replicas have `--members-only`, whatever this step's time.
     MembersOnly,
+    /// Processes that start on the host from now on have this `--join`.
+    Join {
+        /// The host to configure.
+        host: Host,
+        /// The hosts that it lists. They need not exist.
+        #[serde(deserialize_with = "values::hosts")]
+        list: Vec<Host>,
+        /// Whether it lists their host names instead of their IP addresses.
+        #[serde(default)]
+        names: bool,
+    },
 }

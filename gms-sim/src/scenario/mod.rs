@@ -168,6 +168,11 @@ impl Scenario {
         self.faults.iter().any(|step| step.fault == Fault::MembersOnly)
     }
 
+    /// Whether hosts get a `--join` of their own, so that no single list of voters holds for all.
+    pub(crate) fn has_own_joins(&self) -> bool {
+        self.faults.iter().any(|step| matches!(step.fault, Fault::Join { .. }))
+    }
+
     /// Whether several clusters may work at once, until they reunite.
     pub(crate) fn may_split(&self) -> bool {
         self.faults.iter().any(|step| matches!(step.fault, Fault::MembersOnly | Fault::FalseBootstrap { .. }))

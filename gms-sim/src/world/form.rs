@@ -59,6 +59,7 @@ impl World {
             processes: Vec::new(),
             listeners: Vec::new(),
             installations: BTreeMap::new(),
+            uses_names: false,
             net,
             streams: Streams::default(),
             watches: super::watches::Watches::default(),

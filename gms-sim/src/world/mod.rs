@@ -12,6 +12,7 @@ mod arrive;
 mod clients;
 mod faults;
 mod form;
+mod joins;
 mod operator;
 mod repair;
 mod replicas;
@@ -144,6 +145,8 @@ pub struct World {
     /// For each host: its processes that may listen, by port.
     listeners: Vec<Vec<(u16, usize)>>,
     installations: BTreeMap<Host, start::Installation>,
+    /// Whether a `--join` has host names.
+    uses_names: bool,
     net: Network,
     streams: Streams,
     watches: Watches,
@@ -344,6 +347,7 @@ impl World {
             self.show_output(index, &output);
             self.carry(index, output);
         }
+        self.resolve_names(index);
         self.observe(|observer, look| observer.handled(look, index, outputs));
     }
 

@@ -46,6 +46,8 @@ pub(super) struct Installation {
     /// The `--join` flag of a host with a state directory. It stays as it was at the first start,
     /// until the run's healing phase updates it.
     join: Option<SeedList>,
+    /// The `--join` that the scenario has given this host. It overrules all others.
+    pub(super) own_join: Option<SeedList>,
 }
 
 impl World {
@@ -86,6 +88,7 @@ impl World {
                 let timing = TimingOverrides { member_timeout: timeout, ..self.scenario.timing() };
                 self.installation(host).timing = Some(timing);
             }
+            Fault::Join { host, ref list, names } => self.set_join(host, list, names),
             _ => return false,
         }
         true
@@ -206,7 +209,9 @@ impl World {
             _ => self.truth.seeds.clone(),
         };
         let installation = self.installation(host);
-        if installation.sync.is_some() {
+        if let Some(own) = &installation.own_join {
+            join = own.clone();
+        } else if installation.sync.is_some() {
             join = installation.join.get_or_insert(join).clone();
         } else if !join.is_near(&self.truth.seeds) {
             self.truth.conditions.note_broken_assumption("seed lists differ in more than one entry");

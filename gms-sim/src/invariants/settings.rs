@@ -1,0 +1,157 @@
+//! Invariants for hosts whose `--join` is only half right (st-21, st-22).
+//!
+//! Such a host may start a second cluster. [`GivesWay`] demands that it never acts while its own
+//! cluster can reach it, and [`JoinersGetIn`] that no further address keeps a joiner out.
+//! T is the member timeout.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gms_core::member::ClusterId;
+use gms_core::seeds::SeedList;
+use gms_core::trace::StepKind;
+use gms_core::{Event, Timestamp, View};
+
+use crate::coverage::{Exemption, Tally};
+use crate::network::{Host, host_of};
+use crate::observe::{Look, Observer};
+use crate::process::{Process, seed_host};
+
+/// For how many T voters look for a former member.
+const REMEMBERED: u32 = 120;
+
+/// Whether a list names `host`, in any spelling.
+pub(crate) fn names_host(list: &SeedList, host: Host) -> bool {
+    list.names().iter().any(|name| seed_host(name) == host)
+}
+
+/// Judges each cluster at the moment of its first lease.
+#[derive(Debug, Default)]
+pub(crate) struct GivesWay {
+    founded_at: BTreeMap<ClusterId, Timestamp>,
+    judged: BTreeSet<ClusterId>,
+    /// When each process joined.
+    joined_at: BTreeMap<usize, Timestamp>,
+    /// When each process last installed a view with each host.
+    seen_at: BTreeMap<(usize, Host), Timestamp>,
+    tally: Tally,
+}
+
+impl Observer for GivesWay {
+    reported_as!("no host acts alone while its cluster can reach it");
+
+    fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
+        let view = match kind {
+            StepKind::Event(Event::Joined { view }) => view,
+            StepKind::Event(Event::ViewInstalled(change)) => &change.view,
+            _ => return Ok(()),
+        };
+        self.joined_at.entry(by).or_insert(look.now);
+        for (host, _) in view.records().filter_map(|member| host_of(member.endpoint.addr)) {
+            self.seen_at.insert((by, host), look.now);
+        }
+        Ok(())
+    }
+
+    fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
+        let process = &look.processes[by];
+        let Some(view) = process.node().view_in_place() else { return Ok(()) };
+        let founded_at = *self.founded_at.entry(view.cluster()).or_insert(look.now);
+        if !process.may_act(look.now) || !self.judged.insert(view.cluster()) {
+            return Ok(());
+        }
+        let voters = view.holders().flatten().filter_map(|voter| look.process_of(&voter.id));
+        let founders = voters.map(|index| &look.processes[index]).filter(|it| !has_stored_list(it));
+        for founder in founders {
+            for (index, member) in look.processes.iter().enumerate() {
+                let Some(other) = member.view().filter(|it| it.cluster() != view.cluster()) else { continue };
+                let was_there = self.joined_at.get(&index).is_some_and(|at| *at <= founded_at);
+                if !was_there || !member.may_act(look.now) || !self.knows(look, index, other, founder.host) {
+                    continue;
+                }
+                if self.tally.admit(could_reach(look, [member, founder], founded_at)).is_some() {
+                    let (founder, member, seeds) = (founder.host, member.host, other.seeds());
+                    return Err(format!(
+                        "m{founder} acts in a new cluster, and m{member} in that of {seeds}"
+                    ));
+                }
+            }
+        }
+        self.tally.check();
+        Ok(())
+    }
+}
+
+impl GivesWay {
+    /// Whether the member `index` has a reason to look for `host`, and may speak for its cluster.
+    fn knows(&self, look: Look<'_>, index: usize, view: &View, host: Host) -> bool {
+        let member = &look.processes[index];
+        let is_in_join = names_host(&member.engine.setup().config.seeds, host);
+        if !view.is_holder(&member.member.id) {
+            // It can't tell a sole voter's restart from a second cluster.
+            return is_in_join && view.seeds().len() > 1;
+        }
+        let memory = look.scenario.member_timeout * REMEMBERED;
+        let was_member = self.seen_at.get(&(index, host)).is_some_and(|at| look.now.since(*at) < memory);
+        is_in_join || was_member || names_host(view.seeds(), host)
+    }
+}
+
+/// Whether a state directory may have overruled the process's `--join`.
+fn has_stored_list(process: &Process) -> bool {
+    let setup = process.engine.setup();
+    let has_rejoined = process.born_at != process.started_at;
+    setup.stored_seeds.is_some() || (setup.stores_seeds && has_rejoined)
+}
+
+fn could_reach(look: Look<'_>, ends: [&Process; 2], since: Timestamp) -> Result<(), Exemption> {
+    let conditions = &look.truth.conditions;
+    conditions.were_fair_among(&ends.map(Process::host), since)?;
+    let was_away = |it: &&Process| !look.is_reachable(it) || conditions.has_churned(it.host, since);
+    Exemption::BadNetwork.when(ends.iter().any(was_away))
+}
+
+/// Looks for a process that stays outside, although one of its addresses has worked for 2.4 T.
+#[derive(Debug, Default)]
+pub(crate) struct JoinersGetIn {
+    next_look: Timestamp,
+    /// Since when each process has had its lease.
+    acts_since: BTreeMap<usize, Timestamp>,
+    tally: Tally,
+}
+
+impl Observer for JoinersGetIn {
+    reported_as!("one more address keeps no joiner out");
+
+    fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
+        let t = look.scenario.member_timeout;
+        if look.now < self.next_look {
+            return Ok(());
+        }
+        self.next_look = look.now + t / 4;
+        self.acts_since.retain(|index, _| look.processes[*index].may_act(look.now));
+        for (index, _) in look.processes.iter().enumerate().filter(|(_, it)| it.may_act(look.now)) {
+            self.acts_since.entry(index).or_insert(look.now);
+        }
+
+        let limit = t * 12 / 5 + look.truth.conditions.loss_allowance(look.now, t);
+        let has_lasted = |since: Timestamp| look.now.since(since) >= limit;
+        if !has_lasted(look.truth.changed_at) {
+            return Ok(());
+        }
+        let steady = self.acts_since.iter().filter(|(_, since)| has_lasted(**since));
+        let mut contacts = Vec::from_iter(steady.map(|(index, _)| &look.processes[*index]));
+        contacts.retain(|it| look.is_present(it) && it.node().seeds().len() > 1);
+        for joiner in look.processes.iter().filter(|it| look.is_present(it) && has_lasted(it.wanted_since)) {
+            let join = &joiner.engine.setup().config.seeds;
+            let is_listed = |it: &&&Process| it.host != joiner.host && names_host(join, it.host);
+            let Some(contact) = contacts.iter().find(is_listed) else { continue };
+            let is_overruled = has_stored_list(joiner) && !joiner.fits(contact.node().seeds());
+            let is_judged = self.tally.admit(Exemption::WrongList.when(is_overruled)).is_some();
+            if is_judged && joiner.node().view_in_place().is_none() {
+                let (joiner, contact) = (joiner.host, contact.host);
+                return Err(format!("m{joiner} lists {join}, and is in no view although m{contact} answers"));
+            }
+        }
+        Ok(())
+    }
+}
