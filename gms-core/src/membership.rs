@@ -25,6 +25,7 @@ pub(crate) mod agreement;
 pub(crate) mod bootstrap;
 pub(crate) mod catch_up;
 pub(crate) mod clock_poll;
+pub(crate) mod former_members;
 pub(crate) mod history;
 pub(crate) mod joiner;
 pub(crate) mod joining;

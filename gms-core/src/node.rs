@@ -13,6 +13,7 @@
 
 mod channels;
 mod in_view;
+mod joining;
 mod outgoing;
 mod peer_report;
 pub(crate) mod replica;
@@ -26,15 +27,15 @@ use crate::config::{Config, ConfigError, Timing};
 use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
 use crate::health::early_warning::EarlyWarning;
 use crate::io::outbox::Outbox;
-use crate::io::{Command, CommandResult, DropCause, Input, Output, ReplyHandle, Update, WatchId};
-use crate::member::{ClusterTag, Member, MemberId, canonical};
+use crate::io::{Command, DropCause, Input, Output, Update, WatchId};
+use crate::member::{Member, MemberId};
 use crate::membership::bootstrap::FirstView;
 use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
-use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
-use crate::membership::seed_table::{Channel, Guest, SeedTable};
-use crate::message::{CheckAnswer, DatagramBody, Frame, FrameBody, Installation};
+use crate::membership::seed_table::{Guest, RivalCallers, SeedTable};
+use crate::membership::{former_members, seed_change};
+use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::roster::Roster;
 use crate::seeds::SeedProgress;
@@ -75,6 +76,8 @@ pub struct Node {
     pub(crate) removed_from: Option<(Arc<View>, bool)>,
     /// Set once the node of a guest has stopped.
     last_guest: Option<Guest>,
+    /// Set once the node has stopped.
+    last_callers: RivalCallers,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -150,6 +153,7 @@ impl Node {
             roster: Roster::default(),
             removed_from: None,
             last_guest: None,
+            last_callers: RivalCallers::default(),
             me,
             now,
             rng,
@@ -172,9 +176,11 @@ impl Node {
         }
     }
 
-    /// Goes on as a guest if the `previous` node was one. Call it before the first input.
-    pub(crate) fn resume_guest(&mut self, previous: &Self) {
-        if let (Phase::Joining(joining), Some(guest)) = (&mut self.phase, &previous.last_guest) {
+    /// Takes over what the `previous` node knew of other clusters. Call it before the first input.
+    pub(crate) fn resume_discovery(&mut self, previous: &Self) {
+        let Phase::Joining(joining) = &mut self.phase else { return };
+        joining.joiner.seeds.resume_callers(previous.last_callers.clone());
+        if let Some(guest) = &previous.last_guest {
             joining.joiner.seeds.resume_guest(self.now, guest.clone(), previous.seeds());
         }
     }
@@ -297,6 +303,12 @@ impl Node {
         }
         self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
+        if let Input::Datagram { datagram, .. } = &input
+            && former_members::calls_another(datagram, &self.me.name)
+        {
+            self.out.drop_message(DropCause::OtherRecipient);
+            return self.settle();
+        }
         if self.handle_reunion_message(&input) {
             return self.settle();
         }
@@ -490,6 +502,7 @@ impl Node {
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
         self.last_guest = self.seed_table().and_then(|table| table.guest.clone());
+        self.last_callers = self.seed_table().map(SeedTable::rival_callers).unwrap_or_default();
         if let Phase::InView(member) = &self.phase {
             self.last_snapshot = member.build_snapshot(true);
             self.replica.iter_mut().for_each(|replica| replica.remember(member));
@@ -560,103 +573,6 @@ impl Node {
 
     fn timing(&self) -> Timing {
         self.config.timing.resolve().expect("validated when the node was made")
-    }
-
-    fn handle_joining(&mut self, input: Input) {
-        let Phase::Joining(joining) = &mut self.phase else { return };
-        match input {
-            Input::Datagram { from, datagram, .. } => {
-                let from = canonical(from);
-                match datagram.body {
-                    DatagramBody::FindCoordinator { asker, asked, .. } if asker == self.me.id => {
-                        joining.handle_own_question(self.now, asked, &mut self.out);
-                    }
-                    DatagramBody::FindCoordinator { asker, asked, cluster_name, seeds, padding }
-                        if joining.joiner.seeds.may_answer((&cluster_name, &seeds), padding) =>
-                    {
-                        let info = Box::new(joining.joiner.describe(self.now, asked));
-                        self.out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
-                    }
-                    DatagramBody::Coordinator(info) => {
-                        joining.handle_cluster_info(self.now, &info, Channel::Datagram, &mut self.out);
-                    }
-                    //= docs/protocol.md#fd-5
-                    DatagramBody::HeartbeatRequest { target, request, .. } if target == self.me.id => {
-                        self.respond_as_joiner(from, &datagram.head, request);
-                    }
-                    _ if datagram.head.cluster != ClusterTag::NONE
-                        && datagram.head.recipient != self.me.id.short() =>
-                    {
-                        self.out.drop_message(DropCause::OtherRecipient);
-                    }
-                    _ => {}
-                }
-            }
-            Input::Frame { reply, frame, .. } => self.handle_joining_frame(reply, frame),
-            Input::FrameFailed { token, failure } => {
-                joining.handle_frame_failed(self.now, token, failure, &mut self.out);
-            }
-            Input::Misfit { at, misfit } => {
-                joining.joiner.seeds.note_mismatch(self.now, canonical(at), misfit);
-            }
-            Input::Command(Command::SeedAddresses(found)) => {
-                joining.handle_seed_addresses(self.now, &found, &mut self.out);
-            }
-            Input::Command(Command::Recover { lost }) => joining.recover(self.now, &lost, &mut self.out),
-            Input::Command(Command::Leave) => self.stop(StopReason::Left, State::Leaving),
-            Input::Command(Command::Abort) => self.stop(StopReason::Aborted, State::Leaving),
-            Input::Command(Command::Check { token, .. }) => {
-                self.out.command_done(token, CommandResult::NotNow);
-            }
-            Input::Command(_)
-            | Input::ProbeDone { .. }
-            | Input::WatchEnded { .. }
-            | Input::FrameInDatagram(_)
-            | Input::DatagramOnStream { .. }
-            | Input::Note(_)
-            | Input::Tell { .. }
-            | Input::Unanswered(_)
-            | Input::Unreachable { .. } => {}
-            Input::CheckAsked { .. } | Input::AddressChanged(_) | Input::Update(_) | Input::Timeout => {
-                unreachable!("the node takes these in every phase")
-            }
-        }
-    }
-
-    fn handle_joining_frame(&mut self, reply: ReplyHandle, frame: Frame) {
-        let Phase::Joining(joining) = &mut self.phase else { return };
-        match frame.body {
-            FrameBody::FindCoordinator { asker, asked, .. } if asker == self.me.id => {
-                joining.handle_own_question(self.now, asked, &mut self.out);
-            }
-            FrameBody::FindCoordinator { asker, asked, .. } => {
-                let info = joining.joiner.describe(self.now, asked);
-                self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
-            }
-            FrameBody::Coordinator(info) => {
-                joining.handle_cluster_info(self.now, &info, Channel::Stream, &mut self.out);
-            }
-            // A late rejection of the previous process at this address must not stop this one.
-            //= docs/protocol.md#vw-11
-            FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. }
-                if frame.head.recipient != self.me.id.short() =>
-            {
-                self.out.drop_message(DropCause::OtherRecipient);
-            }
-            FrameBody::JoinRefused { reason } => {
-                joining.handle_join_rejected(self.now, &reason, &mut self.out);
-            }
-            FrameBody::Admitted { giver, endpoint, .. } => {
-                joining.handle_admitted(self.now, giver, endpoint, &mut self.out);
-            }
-            FrameBody::Join { cluster_name, member, timing, .. } => {
-                joining.handle_join(self.now, (&cluster_name, &member), &timing, &mut self.out);
-            }
-            FrameBody::Install(Installation::Whole { view, rest }) if joining.accepts(self.now, &view) => {
-                self.enter(FirstView { view: *view, grace_period: rest });
-            }
-            _ => {}
-        }
     }
 
     /// The seed list in use: the cluster's, or that of the command line.
@@ -759,6 +675,14 @@ impl Node {
     pub fn channel_warnings(&self) -> Vec<crate::event::Warning> {
         match &self.phase {
             Phase::InView(member) => member.channels.warnings(&member.facts),
+            Phase::Joining(_) | Phase::Stopped(..) => Vec::new(),
+        }
+    }
+
+    /// Returns warnings about other working clusters with our name.
+    pub(crate) fn second_clusters(&self) -> Vec<crate::event::Warning> {
+        match &self.phase {
+            Phase::InView(member) => member.seeds.second_clusters(&member.facts),
             Phase::Joining(_) | Phase::Stopped(..) => Vec::new(),
         }
     }

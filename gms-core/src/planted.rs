@@ -128,6 +128,16 @@ faults! {
     StoppedClockUnnoticed,
     /// st-1: processes keep the seed list that they were started with, and ignore newer ones.
     ListsWithoutStamps,
+    /// st-21: a joiner stays out unless every entry of its `--join` belongs to the cluster.
+    EveryEntryMustBelong,
+    /// st-21: a joiner follows any sole voter that answers at one of its addresses.
+    SoleVotersGetGuests,
+    /// st-21: a guest keeps its learned list, although no process can use that any more.
+    GuestsKeepDeadLists,
+    /// st-22: a process does not ask back when another cluster polls it.
+    CallersAreIgnored,
+    /// st-22: voters don't call former members.
+    FormerMembersAreForgotten,
     /// st-4: a new voter grants removal votes at once.
     NewcomersFence,
     /// st-5: a seed's response counts as fresh from its arrival, not from when it was requested.
@@ -324,29 +334,30 @@ mod switch {
     /// Lists faults, separated by commas, to plant in every thread. This tests whole suites.
     const VARIABLE: &str = "GMS_PLANTED";
 
-    thread_local! {
-        static PLANTED: Cell<u128> = Cell::new(from_environment());
-    }
+    /// One bit for each fault.
+    type Set = [u64; Planted::ALL.len().div_ceil(64)];
 
-    const _: () = assert!(Planted::ALL.len() <= u128::BITS as usize, "one bit each");
+    thread_local! {
+        static PLANTED: Cell<Set> = Cell::new(from_environment());
+    }
 
     /// Whether this fault is planted in this thread.
     pub(crate) fn is(fault: Planted) -> bool {
-        PLANTED.get() & bit(fault) != 0
+        PLANTED.get()[fault as usize / 64] & bit(fault) != 0
     }
 
     /// Plants `faults` in this thread, in place of what was planted, until the value returned is
     /// dropped.
     #[must_use = "the faults are taken out when this is dropped"]
     pub fn plant(faults: &[Planted]) -> PlantedGuard {
-        let before = PLANTED.replace(faults.iter().fold(0, |set, fault| set | bit(*fault)));
+        let before = PLANTED.replace(set_of(faults.iter().copied()));
         PlantedGuard { before, here: PhantomData }
     }
 
     /// While it lives, faults are planted in this thread.
     #[derive(Debug)]
     pub struct PlantedGuard {
-        before: u128,
+        before: Set,
         /// Not to be sent to another thread.
         here: PhantomData<*const ()>,
     }
@@ -357,16 +368,23 @@ mod switch {
         }
     }
 
-    const fn bit(fault: Planted) -> u128 {
-        1 << fault as u64
+    const fn bit(fault: Planted) -> u64 {
+        1 << (fault as u64 % 64)
     }
 
-    fn from_environment() -> u128 {
+    fn set_of(faults: impl Iterator<Item = Planted>) -> Set {
+        let mut set = Set::default();
+        for fault in faults {
+            set[fault as usize / 64] |= bit(fault);
+        }
+        set
+    }
+
+    fn from_environment() -> Set {
         let names = std::env::var(VARIABLE).unwrap_or_default();
         let known = |name: &str| Planted::ALL.iter().find(|fault| format!("{fault:?}") == name);
-        names.split(',').filter(|name| !name.is_empty()).fold(0, |set, name| {
-            set | bit(*known(name).unwrap_or_else(|| panic!("{VARIABLE}: there is no fault {name:?}")))
-        })
+        let fault = |name| *known(name).unwrap_or_else(|| panic!("{VARIABLE}: there is no fault {name:?}"));
+        set_of(names.split(',').filter(|name| !name.is_empty()).map(fault))
     }
 
     #[cfg(test)]

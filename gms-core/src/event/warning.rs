@@ -19,13 +19,15 @@ use crate::seeds::{SeedList, SeedName, names};
 #[non_exhaustive]
 #[strum(serialize_all = "snake_case")]
 pub enum Warning {
-    /// A process keeps trying to join with an incompatible seed list.
+    /// A process with an incompatible seed list keeps trying to join, or runs a second cluster.
     #[non_exhaustive]
     OtherSeeds {
         /// The other process's address.
         address: SocketAddr,
         /// The other process's seed list.
         seeds: SeedList,
+        /// Whether it has answered as a member of a working cluster.
+        is_working: bool,
     },
     /// A seed's name now resolves both to this member and to another process.
     SharedSeedName(SharedSeedName),
@@ -140,6 +142,10 @@ impl Warning {
     /// Advice to the operator on how to resolve this warning.
     pub const fn advice(&self) -> &'static str {
         match self {
+            Self::OtherSeeds { is_working: true, .. } => {
+                "stop the wrong cluster's members, delete `seeds` in any --state-dir of theirs, and start them with the \
+                 other's voters in --join; to keep both, give one its own --cluster"
+            }
             Self::OtherSeeds { .. } => {
                 "give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`"
             }
@@ -197,7 +203,11 @@ impl Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OtherSeeds { address, seeds } => write!(
+            Self::OtherSeeds { address, seeds, is_working: true } => write!(
+                f,
+                "{address} is in a second cluster with this name and other seeds ({seeds}), so jobs may run twice"
+            ),
+            Self::OtherSeeds { address, seeds, .. } => write!(
                 f,
                 "{address} has other seeds ({seeds}), so it can't join and may run a second cluster"
             ),

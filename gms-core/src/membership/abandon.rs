@@ -45,8 +45,12 @@ pub(crate) fn reason(
     }
     // We bootstrapped before hearing of a working cluster with the same name. No member of ours
     // has acted yet, so give way.
-    if facts.now < facts.startup_grace_ends && seeds.has_rival() {
-        return Some(ExclusionCause::OtherCluster);
+    if facts.now < facts.startup_grace_ends {
+        // A non-voter that left because of its own `--join` would stop nothing, and only rejoin.
+        let has_rival = if view.is_voter(&facts.me.id) { seeds.has_rival() } else { seeds.has_rival_seed() };
+        if has_rival {
+            return Some(ExclusionCause::OtherCluster);
+        }
     }
     if !facts.isolated {
         return None;

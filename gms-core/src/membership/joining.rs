@@ -57,8 +57,6 @@ pub(crate) struct Joining {
     pub(crate) may_bootstrap: bool,
     /// What a replica reports in place of its seeds' responses.
     pub(crate) found_replicas: Option<Vec<(SeedName, SeedAnswer)>>,
-    /// The list of `--join`.
-    configured: SeedList,
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
@@ -100,8 +98,9 @@ impl Joining {
         });
         let list = newest.unwrap_or_else(|| config.seeds.clone());
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
-        if me.stores_seeds() && !is_replica {
+        if !is_replica {
             seeds.keep_polling(&config.seeds);
+            seeds.has_stored_list = me.stores_seeds() && list.is_decided();
         }
         seeds.restart_polling(now);
         let joiner = Joiner {
@@ -117,7 +116,6 @@ impl Joining {
             joiner,
             may_bootstrap: true,
             found_replicas: None,
-            configured: config.seeds.clone(),
             rng: Rng::with_seed(seed),
             started: now,
             deadline: config.join_timeout.map(|timeout| now + timeout),
@@ -228,18 +226,22 @@ impl Joining {
     /// `--join` names only in part.
     fn follow(&mut self, now: Timestamp, info: &ClusterInfo) {
         let Joiner { me, seeds, cluster_name, timing, .. } = &mut self.joiner;
-        if info.cluster_name != *cluster_name || me.replica().is_some() {
+        if info.cluster_name != *cluster_name || me.replica().is_some() || !seeds.is_heeded(info.asked) {
             return;
         }
-        let is_guest = !me.stores_seeds() && seeds.become_guest(&self.configured, info);
-        if (me.stores_seeds() || is_guest)
-            && stored_seeds::follows(seeds.list(), info)
-            && seeds.best_cluster(now, timing).is_none()
-        {
-            seeds.learn(now, &info.seeds);
-            self.adopt(now, &info.seeds);
-            self.joiner.seeds.restart_polling(now);
+        let follows = if me.stores_seeds() {
+            stored_seeds::follows(seeds.list(), info)
+        } else {
+            seeds.judge_as_guest(now, info)
+        };
+        if !follows || seeds.best_cluster(now, timing).is_some() {
+            return;
         }
+        if !me.stores_seeds() {
+            seeds.learn(now, &info.seeds);
+        }
+        self.adopt(now, &info.seeds);
+        self.joiner.seeds.restart_polling(now);
     }
 
     /// Warns once if our wall clock differs from a seed's. A new cluster derives its first fencing
@@ -360,6 +362,9 @@ impl Joining {
         if self.deadline.is_some_and(|deadline| now >= deadline) {
             return self.fail(now);
         }
+        if let Some(configured) = self.joiner.seeds.give_up_learned_list(now) {
+            self.adopt(now, &configured);
+        }
         if let Some(newer) = self.joiner.seeds.newer_list(now, &self.joiner.timing)
             && stored_seeds::may_adopt(&self.joiner.me, self.joiner.seeds.list(), &newer)
         {
@@ -417,7 +422,9 @@ impl Joining {
         // the stored list, we would otherwise bootstrap a second cluster at once.
         //= docs/protocol.md#st-16
         let is_early = now.since(self.started) < self.joiner.timing.request_interval() * 2;
-        if !self.may_bootstrap || is_early && self.joiner.seeds.outsiders().next().is_some() {
+        let awaits_outsiders =
+            is_early && self.joiner.me.stores_seeds() && self.joiner.seeds.has_distant_join();
+        if !self.may_bootstrap || awaits_outsiders {
             return self.bootstrap.cancel();
         }
         if let Some(first) = self.bootstrap.advance(now, &self.joiner, &mut self.rng, out) {

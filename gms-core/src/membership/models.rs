@@ -7,6 +7,7 @@
 
 mod agreement;
 mod clusters;
+mod joins;
 mod removal_votes;
 mod report;
 mod seed_lists;

@@ -11,6 +11,7 @@
 //!
 //! A responder is "isolated" if it is in a cluster, but has lost contact with a majority of the voters.
 
+mod callers;
 mod configured;
 mod guest;
 mod polling;
@@ -30,12 +31,12 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 use polling::Polling;
-use seed::{Heard, Responder, Seed};
+use seed::{Heard, Responder, SecondCluster, Seed};
 
+pub(crate) use callers::RivalCallers;
+pub(super) use configured::outsider_interval;
 pub(crate) use guest::Guest;
-#[cfg(feature = "runtime")]
-pub(crate) use polling::discovery_request;
-pub(crate) use polling::{Channel, asked};
+pub(crate) use polling::{Channel, asked, discovery_request};
 pub(super) use polling::{Tag, next_nonce, seat_of, time_of};
 
 /// How long a response stays valid for joining. It is long because non-seeds poll rarely.
@@ -77,10 +78,18 @@ pub(crate) struct SeedTable {
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
-    /// The list of `--join`, if this process stores or has learned another.
+    /// Whether this incarnation began with a list from its state directory.
+    pub(crate) has_stored_list: bool,
+    /// The list of `--join`, unless this is a replica.
     configured: Option<SeedList>,
     /// Seeds of `configured` that are not in `list`. They are polled only to find a rival.
     outsiders: Vec<Seed>,
+    /// When a member may next poll them.
+    outsiders_due: Timestamp,
+    /// Unlisted processes that have sent us a request with a distant list.
+    callers: Vec<Seed>,
+    /// When a working cluster with a distant list first responded.
+    distant_cluster_at: Option<Timestamp>,
     /// When the list last changed. The seed indexes in earlier requests are stale.
     numbered_at: Timestamp,
     others: Vec<Heard>,
@@ -105,8 +114,12 @@ impl SeedTable {
             may_be_renamed: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
+            has_stored_list: false,
             configured: None,
             outsiders: Vec::new(),
+            outsiders_due: Timestamp::ZERO,
+            callers: Vec::new(),
+            distant_cluster_at: None,
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
             polling: Polling::default(),
@@ -119,11 +132,21 @@ impl SeedTable {
     /// Switches to `list`, keeping the state of the seeds that remain.
     pub(crate) fn adopt(&mut self, now: Timestamp, list: &SeedList) {
         if !list.has_names_of(&self.list) {
-            self.numbered_at = time_of(asked(now, 0));
+            self.renumber(now);
+            self.callers.clear();
         }
-        self.seeds = list.names().iter().map(|name| Seed::among(&self.seeds, name)).collect();
-        (self.list, self.is_calling) = (list.clone(), false);
-        self.outsiders = self.outsiders_among(&self.outsiders);
+        let mut known = std::mem::take(&mut self.seeds);
+        known.append(&mut self.outsiders);
+        for seed in &mut known {
+            // That cluster may be the one whose list we are taking over.
+            if seed.second_cluster.take_if(|second| second.list.is_near(list)).is_some() {
+                seed.is_rival = false;
+            }
+        }
+        self.seeds = list.names().iter().map(|name| Seed::among(&known, name)).collect();
+        self.list = list.clone();
+        self.is_calling = false;
+        self.outsiders = self.outsiders_among(&known);
     }
 
     /// Notes which seats have a new voter in `view`, whose list this table has adopted.
@@ -220,7 +243,7 @@ impl SeedTable {
     pub(crate) fn handle_own_question(&mut self, asked: Asked) {
         let is_own = self.has_sent_request(asked) && time_of(asked) >= self.numbered_at;
         if is_own
-            && let Some(seed) = self.seeds.get_mut(seat_of(asked)).filter(|seed| !seed.name.is_personal())
+            && let Some(seed) = self.polled_mut().nth(seat_of(asked)).filter(|seed| !seed.name.is_personal())
         {
             seed.led_back = Some(time_of(asked));
         }
@@ -252,6 +275,9 @@ impl SeedTable {
         if asked < self.numbered_at {
             return;
         }
+        let is_distant = is_ours && !is_near;
+        let is_caller = seat_of(info.asked) >= self.outsider_numbers().end;
+        let is_rival = is_distant && if is_caller { self.gives_way_to(info) } else { info.is_working() };
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         // Another replica may have this address by now, and it inherits nothing.
@@ -265,7 +291,12 @@ impl SeedTable {
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
         seed.responder = Some(Responder { asked, id: info.sender, cluster });
         seed.heard = heard;
-        seed.is_rival = is_ours && !is_near && info.is_working();
+        seed.is_rival = is_rival;
+        let since = seed.second_cluster.take().map_or(now, |second| second.since);
+        // Replicas that a fixed seed meets are being converted, or have their own report.
+        if is_distant && info.is_working() && !info.seeds.has_personal_seat() {
+            seed.second_cluster = Some(SecondCluster { list: info.seeds.clone(), since });
+        }
         seed.answer = match (is_ours, is_near) {
             (false, _) => SeedAnswer::OtherCluster(info.cluster_name.clone()),
             (true, false) => SeedAnswer::OtherSeeds(info.seeds.as_join()),
@@ -293,7 +324,8 @@ impl SeedTable {
     /// lists then mean the same process, even if one has a host name and the other an IP address.
     //= docs/protocol.md#st-1
     fn is_same_single(&self, info: &ClusterInfo) -> bool {
-        self.list.len() == 1 && info.seeds.len() == 1 && info.seat.is_some() && info.asked.0 != 0
+        let is_from_our_seed = info.asked != Asked::default() && seat_of(info.asked) == 0;
+        self.list.len() == 1 && info.seeds.len() == 1 && info.seat.is_some() && is_from_our_seed
     }
 
     /// Records a refused connection or a configuration mismatch. Other failures prove nothing.
@@ -308,6 +340,7 @@ impl SeedTable {
             seed.responded_at = now;
             seed.heard = None;
             seed.is_rival = false;
+            seed.second_cluster = None;
         }
     }
 
@@ -346,11 +379,16 @@ impl SeedTable {
         })
     }
 
-    /// Whether a seed is in a working cluster with this name and other seeds. A new cluster would
-    /// run each job a second time.
+    /// Whether a seed, an outsider or a caller is in a cluster with this name and other seeds. A new
+    /// cluster would run each job a second time.
     //= docs/protocol.md#st-5
     pub(crate) fn has_rival(&self) -> bool {
         self.polled().any(|seed| seed.is_rival)
+    }
+
+    /// The same for the seeds of the list alone.
+    pub(crate) fn has_rival_seed(&self) -> bool {
+        self.seeds.iter().any(|seed| seed.is_rival)
     }
 
     /// Returns the cluster to join: the newest that reports a quorum. Two can't both have a
@@ -445,7 +483,7 @@ impl SeedTable {
             _ if is_me(seed) => SeedAnswer::ThisProcess,
             _ => seed.status(now),
         };
-        let rivals = self.outsiders.iter().filter(|seed| seed.is_rival);
+        let rivals = self.outsiders.iter().chain(&self.callers).filter(|seed| seed.is_rival);
         self.seeds.iter().chain(rivals).map(|seed| (seed.name.clone(), answer(seed))).collect()
     }
 

@@ -38,6 +38,7 @@ use crate::membership::agreement::Agreement;
 use crate::membership::bootstrap::FirstView;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::clock_poll::ClockPoll;
+use crate::membership::former_members::FormerMembers;
 use crate::membership::joiner::Joiner;
 use crate::membership::leaving::Leaving;
 use crate::membership::past::Past;
@@ -106,6 +107,7 @@ pub(super) struct InView {
     leaving: Leaving,
     catch_up: CatchUp,
     clock_poll: ClockPoll,
+    former_members: FormerMembers,
     views: ViewTransfer,
 
     // State that outlives the view.
@@ -146,6 +148,7 @@ impl InView {
             views: ViewTransfer::default(),
             catch_up: CatchUp::default(),
             clock_poll: ClockPoll::default(),
+            former_members: FormerMembers::default(),
             own_requests: OwnRequests::default(),
             requests: OpenRequests::default(),
             leaving: Leaving::new(config.leave_timeout),
@@ -409,6 +412,7 @@ impl InView {
         }
         self.views.keep_connections(&self.facts, out);
         self.seeds.poll_vacant_seats(&self.facts, out);
+        self.former_members.tick(&self.facts, &self.seeds, out);
         self.update_guest_record();
         self.check_clocks();
     }

@@ -35,6 +35,7 @@ use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
+use crate::membership::former_members::calls_another;
 use crate::message::codec::{self, DecodeError};
 use crate::message::{DatagramBody, JoinRefusal, Message, Note};
 use crate::model::small_map::SmallMap;
@@ -372,7 +373,9 @@ impl Driver {
                 if self.engine.node().me().seat.is_some() {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
-                self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
+                if !calls_another(&datagram, &self.me.name) {
+                    self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
+                }
                 let step = StepKind::ReceivedDatagram { from, datagram: &datagram };
                 self.trace.record(now, &self.me, step);
                 Input::Datagram { from, received_at: received_at.min(now), datagram }

@@ -47,6 +47,8 @@ struct NonMember {
 pub(super) struct Warnings {
     non_members: SmallMap<SocketAddr, NonMember>,
     shared_names: Vec<Warning>,
+    /// The second clusters that the engine reports, by the address that answers for each.
+    second_clusters: Vec<SocketAddr>,
     pub(super) seat: SeatWatch,
     /// The clock warnings that are already logged.
     wrong_clocks: Vec<Warning>,
@@ -80,8 +82,11 @@ impl Warnings {
         let non_member =
             self.non_members.entry(from).or_insert(NonMember { since: now, until: now, warning: None });
         non_member.until = now + SILENT_FOR.max(view.timing().member_timeout);
-        if now.since(non_member.since) >= WARN_AFTER {
-            let warning = Warning::OtherSeeds { address: from, seeds: seeds.clone() };
+        if self.second_clusters.contains(&from) {
+            // The engine's warning says more.
+            non_member.warning = None;
+        } else if now.since(non_member.since) >= WARN_AFTER {
+            let warning = Warning::OtherSeeds { address: from, seeds: seeds.clone(), is_working: false };
             if non_member.warning.is_none() {
                 log(&warning);
             }
@@ -95,6 +100,18 @@ impl Warnings {
         let warnings: Vec<Warning> = names.into_iter().map(Warning::SharedSeedName).collect();
         warnings.iter().filter(|warning| !self.shared_names.contains(warning)).for_each(log);
         self.shared_names = warnings;
+    }
+
+    /// Takes the engine's warnings about second clusters, and logs the new ones.
+    pub(super) fn set_second_clusters(&mut self, warnings: &[Warning]) {
+        let known = std::mem::take(&mut self.second_clusters);
+        for warning in warnings {
+            let Warning::OtherSeeds { address, .. } = warning else { continue };
+            if !known.contains(address) {
+                log(warning);
+            }
+            self.second_clusters.push(*address);
+        }
     }
 
     /// Records a new view's pending handovers, and logs the wrong clocks that it newly reports.

@@ -98,8 +98,12 @@ fn clusters_with_other_seeds_stay_apart() {
         let others = [1, 10, 11, 12];
         let mut world = begin(Scenario { lists: [(12, vec![1, 10, 11])].into(), ..plain(seed, 5, 3) });
         let cluster = world.view(4).cluster();
+        // Without the cut, the new cluster would give way before it acts.
+        world.inflict(Fault::Partition { groups: vec![vec![0, 2, 3, 4], others.into()] });
         start_with(&mut world, &others, &others[..3]);
-        world.pass(T * 10);
+        world.pass(T * 4);
+        world.inflict(Fault::Heal);
+        world.pass(T * 6);
         assert!(world.see([0, 2, 3, 4], 4) && world.see(others, 4));
         for host in world.up().map(|process| process.host()) {
             assert!(world.has_lease(host));

@@ -5,6 +5,7 @@
 //! seeds with `sweep`. `docs/testing.md` explains how to run them.
 
 mod agreement;
+mod callers;
 mod clients;
 mod clocks;
 mod cluster;

@@ -84,6 +84,18 @@ fn days_with_broken_assumptions_pass() {
 }
 
 #[test]
+fn days_of_half_right_settings_pass() {
+    let (_, draw) = mixed::KINDS.iter().find(|(name, _)| *name == "settings").expect("a kind of day");
+    Sweep { fixed: 0..short_or_full(8, 500), percent: 2 }.run(|seed| {
+        let outcome = run::run(draw(seed)).expect("a valid scenario");
+        if let Some(violation) = &outcome.violation {
+            panic!("{}", describe(&draw(seed), violation));
+        }
+        assert_eq!(outcome.world.coverage().recoveries_and_deadlines(), (1, 0));
+    });
+}
+
+#[test]
 fn every_kind_of_day_can_be_saved() {
     for ((_, draw), seed) in crate::pairs(mixed::KINDS, 0..6) {
         assert_eq!(Scenario::from_toml(&draw(seed).to_toml()), Ok(draw(seed)));

@@ -159,9 +159,6 @@ impl Setting {
     fn guest_has_seat(&self, host: u8) -> bool {
         let (join, list) = (seeds(0b1), seeds((1 << self.hosts) - 1));
         let mut table = SeedTable::new(&member(host), "test", &join, None);
-        assert!(
-            table.become_guest(&join, &ClusterInfo { seeds: list.clone(), ..in_cluster(0, CLUSTER, 0, 1) })
-        );
         match self.flaw {
             Flaw::GuestsFound => table.adopt(Timestamp::ZERO, &list),
             _ => table.learn(Timestamp::ZERO, &list),

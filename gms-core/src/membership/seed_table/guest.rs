@@ -1,59 +1,91 @@
-//! Lets a process without a state directory join through any running member.
+//! Lets a process without a state directory join a cluster whose list its `--join` does not have.
 //!
-//! A *guest* has no seat, and its `--join` names only some seeds or members of a working cluster. It
-//! learns the cluster's seed list from their responses, and keeps it in memory.
+//! Such a process is a *guest*. One answering address is enough: the guest learns the cluster's seed
+//! list from the response, and keeps it in memory.
 //!
 //! A restart forgets that list, and a late response may bring an old one back. Enough guests with an
 //! old list could then start a second cluster. So a learned list gives no seat outside a view.
 //!
 //! The hard case is a process with the right `--join`, one of whose seeds was started alone by
-//! mistake. It must not follow that seed, so every entry of `--join` has to belong to the cluster.
+//! mistake. It must not follow that seed. So a cluster with a sole voter gets a guest only if every
+//! entry of `--join` belongs to it.
 
+use std::time::Duration;
+
+use crate::event::SeedAnswer;
+use crate::facts::Facts;
+use crate::membership::stored_seeds;
 use crate::message::ClusterInfo;
-use crate::seeds::{SeedList, SeedName, SeedsTag};
+use crate::seeds::{SeedList, SeedName, SeedsTag, quorum};
 use crate::time::Timestamp;
 
 use super::SeedTable;
+use super::seed::Seed;
+
+/// How long the other entries of `--join` get to report a cluster that fits better.
+const OTHERS_WAIT: Duration = Duration::from_millis(200);
+/// For how many member timeouts no entry may lead to the cluster, before status says so. A restart
+/// of the listed member takes less.
+const STRANDED_AFTER: u32 = 12;
 
 /// What a process knows as a guest. It passes from one incarnation to the next.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Guest {
-    /// The list of `--join`.
-    configured: SeedList,
-    /// Whether it has taken over a list that is not near that one.
+    /// Whether it has taken over a list that is not near its `--join`.
     has_learned: bool,
-    /// Whether a seed's name has led here. A voter needs the whole list in `--join`.
+    /// Whether a seed's name or its `--join` has led here. It may then vote, and needs the whole list.
     is_seed: bool,
+    /// Since when a restart would not find the cluster.
+    no_way_back_since: Option<Timestamp>,
+    /// Whether that has lasted.
+    is_stranded: bool,
 }
 
 impl SeedTable {
-    /// Makes this process a guest, if all of `configured` belongs to the responder's cluster without
-    /// being its list. Returns whether that is so.
+    /// Judges a response for a process without a state directory. Returns whether it should
+    /// [learn](Self::learn) that list.
     //= docs/protocol.md#st-21
-    pub(crate) fn become_guest(&mut self, configured: &SeedList, info: &ClusterInfo) -> bool {
-        let cluster = info.membership.as_ref().map(|membership| membership.cluster);
-        let belongs = |name: &SeedName| {
-            let responder = self.polled().find(|seed| seed.name == *name).and_then(|seed| seed.responder);
-            info.seeds.seat(name).is_some() || responder.is_some_and(|it| it.cluster == cluster)
-        };
-        let is_guest = info.is_working()
-            && self.claimed.is_none()
-            && self.own_seat().is_none()
-            && !configured.has_names_of(&info.seeds)
-            && configured.names().iter().all(belongs);
-        if is_guest && self.guest.is_none() {
-            self.guest = Some(Guest { configured: configured.clone(), has_learned: false, is_seed: false });
+    pub(crate) fn judge_as_guest(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
+        let Some(configured) = self.configured.as_ref().filter(|_| info.is_working()) else { return false };
+        if self.is_compatible(info) {
+            let may_vote = self.claimed.is_some() || self.own_seat().is_some();
+            if !may_vote && !configured.has_names_of(&info.seeds) {
+                self.guest.get_or_insert_default();
+            }
+            return false;
         }
-        is_guest
+        // Any other list in use has the stamp of a cluster that this process has just abandoned.
+        let own = if self.has_learned() { &self.list } else { configured };
+        if !stored_seeds::follows(own, info) {
+            return false;
+        }
+        if configured.names().iter().all(|name| self.belongs(name, info)) {
+            return true;
+        }
+        planted!(EveryEntryMustBelong => return false);
+        planted!(SoleVotersGetGuests => return true);
+        let first_seen = *self.distant_cluster_at.get_or_insert(now);
+        info.seeds.len() > 1 && now.since(first_seen) >= OTHERS_WAIT
     }
 
-    /// Has a guest take over `list`, without the right to bootstrap with it.
+    /// Whether this entry of `--join` speaks for joining the responder's cluster.
+    fn belongs(&self, name: &SeedName, info: &ClusterInfo) -> bool {
+        let cluster = info.membership.as_ref().map(|membership| membership.cluster);
+        let responder = self.listed(name).and_then(|seed| seed.responder);
+        // A host that lists only itself expects no other voters.
+        let is_only_me = self.list.len() == 1 && self.own_name() == Some(name);
+        info.seeds.seat(name).is_some() || responder.is_some_and(|it| it.cluster == cluster) || is_only_me
+    }
+
+    fn has_learned(&self) -> bool {
+        self.guest.as_ref().is_some_and(|guest| guest.has_learned)
+    }
+
+    /// Makes this process a guest that uses `list`, without the right to bootstrap with it.
     //= docs/protocol.md#st-21
     pub(crate) fn learn(&mut self, now: Timestamp, list: &SeedList) {
-        let Some(guest) = &mut self.guest else { return };
-        (guest.has_learned, self.withholds_seat) = (true, true);
-        // If all these seeds go, `--join` may still lead to the cluster.
-        self.configured = Some(guest.configured.clone());
+        self.guest.get_or_insert_default().has_learned = true;
+        self.withholds_seat = true;
         self.adopt(now, list);
     }
 
@@ -67,13 +99,74 @@ impl SeedTable {
         }
     }
 
+    /// Ends a guest's role if its learned list can have no cluster any more, and `--join` offers
+    /// another way. Returns the list to go on with.
+    ///
+    /// If all voters have become guests, none of them would ever bootstrap again.
+    //= docs/protocol.md#st-21
+    pub(crate) fn give_up_learned_list(&mut self, now: Timestamp) -> Option<SeedList> {
+        planted!(GuestsKeepDeadLists => return None);
+        if !self.has_learned() {
+            return None;
+        }
+        let usable = self.seeds.iter().filter(|seed| !self.is_withheld(now, seed)).count();
+        let has_other_way = self.has_rival() || self.is_in_own_join();
+        if quorum::is_majority(usable, self.list.len()) || !has_other_way {
+            return None;
+        }
+        self.guest = None;
+        self.withholds_seat = false;
+        self.configured.clone()
+    }
+
+    /// Whether the process at this seed of a learned list is known not to use its seat. One that is
+    /// down may come back with the right list.
+    fn is_withheld(&self, now: Timestamp, seed: &Seed) -> bool {
+        let has_no_seat = match seed.answer {
+            SeedAnswer::OtherSeeds(_) => true,
+            SeedAnswer::NotInCluster => seed.heard.as_ref().is_some_and(|heard| heard.info.seat.is_none()),
+            _ => false,
+        };
+        // An earlier response was compared with the list that we had before.
+        let is_current = seed.responder.is_some_and(|responder| responder.asked >= self.numbered_at);
+        self.leads_here(seed) || (has_no_seat && is_current && seed.has_responded(now, self.response_gap()))
+    }
+
+    /// Whether `--join` gives this process a seat, with which it could bootstrap after a restart.
+    fn is_in_own_join(&self) -> bool {
+        let entries = self.configured.iter().flat_map(SeedList::names);
+        self.claimed.is_some() || entries.filter_map(|name| self.listed(name)).any(|it| self.leads_here(it))
+    }
+
+    /// Notes whether a guest would find its cluster again after a restart.
+    //= docs/protocol.md#st-21
+    pub(super) fn check_way_back(&mut self, facts: &Facts) {
+        let (Some(_), Some(configured)) = (&self.guest, &self.configured) else { return };
+        let voters = facts.view.seeds();
+        let leads_back = |name: &SeedName| {
+            voters.seat(name).is_some() || self.listed(name).is_some_and(|seed| seed.leads_to_peer(facts))
+        };
+        let has_way_back = if voters.len() > 1 || configured.is_near(voters) {
+            configured.names().iter().any(leads_back)
+        } else {
+            configured.names().iter().all(leads_back)
+        };
+        let Some(guest) = &mut self.guest else { return };
+        guest.no_way_back_since =
+            if has_way_back { None } else { guest.no_way_back_since.or(Some(facts.now)) };
+        let patience = facts.timing().member_timeout * STRANDED_AFTER;
+        guest.is_stranded = guest.no_way_back_since.is_some_and(|since| facts.now.since(since) >= patience);
+    }
+
     /// Returns the list that a guest's record should name, given the `cluster`'s. Any other than that
     /// one marks the member as outdated, and holds up the next change of the seeds.
     //= docs/protocol.md#st-21
     pub(crate) fn guest_tag(&mut self, cluster: &SeedList) -> Option<SeedsTag> {
-        let is_seed = self.guest.is_some() && self.seeds.iter().any(|seed| self.leads_here(seed));
+        self.guest.as_ref()?;
+        let is_seed = self.is_in_own_join() || self.seeds.iter().any(|seed| self.leads_here(seed));
         let guest = self.guest.as_mut()?;
         guest.is_seed |= is_seed;
-        Some(if guest.is_seed { guest.configured.tag() } else { cluster.tag() })
+        let is_outdated = guest.is_seed || guest.is_stranded;
+        Some(if is_outdated { self.configured.as_ref()?.tag() } else { cluster.tag() })
     }
 }

@@ -90,7 +90,8 @@ impl SeedTable {
         self.polling.interval = next_at.since(now);
         let mut sent = Vec::new();
         let own = self.own_seat();
-        for seat in (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own) {
+        let listed = (0..self.outsider_numbers().end).filter(|seat| Some(*seat) != own);
+        for seat in listed.chain(self.caller_numbers(|caller| caller.is_rival)) {
             self.poll_seat(now, seat, out);
             if on_streams {
                 sent.extend(self.poll_on_stream(asked(now, seat), out).map(|token| (token, seat)));
@@ -154,18 +155,16 @@ impl SeedTable {
         }
     }
 
-    /// Polls vacant seats, and notifies the application of mismatched processes there.
+    /// Polls outsiders and vacant seats, and notifies the application of mismatched processes at the seats.
     //= docs/protocol.md#st-5
     pub(crate) fn poll_vacant_seats(&mut self, facts: &Facts, out: &mut Outbox) {
         // `is_rival` marks a seed that responded from a second cluster with our name. A member acts
         // on that as soon as the response arrives. Clear the flag, or the status shown to operators
         // would keep reporting the old response.
         self.polled_mut().for_each(|seed| seed.is_rival = false);
+        self.poll_outsiders(facts, out);
         if !facts.view.is_voter(&facts.me.id) {
             return;
-        }
-        if facts.now < facts.startup_grace_ends {
-            self.poll_outsiders(facts.now, out);
         }
         // If our own seed name now leads elsewhere, a process there may be waiting for our seat.
         //= docs/protocol.md#st-6
@@ -183,7 +182,9 @@ impl SeedTable {
 
     /// Asks who is at one seat by datagram.
     pub(crate) fn poll_seat(&mut self, now: Timestamp, seat: usize, out: &mut Outbox) {
-        let Some(addr) = self.polled().nth(seat).and_then(|seed| seed.addr) else { return };
+        let Some(seed) = self.polled_mut().nth(seat) else { return };
+        let Some(addr) = seed.addr else { return };
+        seed.asked_at = now;
         let asked = asked(now, seat);
         self.note_request(asked);
         self.ask(addr, asked, out);
@@ -209,6 +210,14 @@ impl SeedTable {
             },
             FrameBody::FindCoordinator { cluster_name: name.clone(), asker, asked, seeds: list.clone() },
         )
+    }
+
+    /// Makes the responses to all earlier requests stale, because the seeds' indexes change.
+    pub(super) fn renumber(&mut self, now: Timestamp) {
+        let first = asked(now, 0);
+        // A request of this very instant could not be told from a new one with the same index.
+        let has_just_asked = self.polling.asked.back().is_some_and(|last| time_of(*last) == time_of(first));
+        self.numbered_at = time_of(if has_just_asked { next_nonce(first) } else { first });
     }
 
     /// Remembers a request, evicting the oldest if necessary.

@@ -10,7 +10,7 @@ use crate::event::SeedAnswer;
 use crate::io::Misfit;
 use crate::member::{ClusterId, MemberId};
 use crate::message::ClusterInfo;
-use crate::seeds::SeedName;
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
 use super::KNOWN_FOR;
@@ -33,6 +33,14 @@ pub(super) struct Responder {
     pub(super) cluster: Option<ClusterId>,
 }
 
+/// A working cluster with our name and a distant list.
+#[derive(Clone, Debug)]
+pub(super) struct SecondCluster {
+    pub(super) list: SeedList,
+    /// Since when each response has come from such a cluster.
+    pub(super) since: Timestamp,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Seed {
     pub(super) name: SeedName,
@@ -43,6 +51,8 @@ pub(super) struct Seed {
     pub(super) led_back: Option<Timestamp>,
     /// The send time of the last request to which another process responded.
     pub(super) led_elsewhere: Option<Timestamp>,
+    /// When we last sent it a request.
+    pub(super) asked_at: Timestamp,
     pub(super) answer: SeedAnswer,
     /// When `answer` was last set, by a response or by a failure such as "connection refused".
     pub(super) responded_at: Timestamp,
@@ -60,6 +70,8 @@ pub(super) struct Seed {
     /// Whether it last responded from a working cluster with our name but other seeds. Silence
     /// does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
+    /// Set if the last response came from a second cluster. Unlike `is_rival`, it is only reported.
+    pub(super) second_cluster: Option<SecondCluster>,
     /// Whether a configuration mismatch at this seed was reported to the application.
     pub(super) is_reported: bool,
 }
@@ -73,6 +85,7 @@ impl Seed {
             last_addr: None,
             led_back: None,
             led_elsewhere: None,
+            asked_at: Timestamp::ZERO,
             answer,
             responded_at: Timestamp::ZERO,
             responder: None,
@@ -83,6 +96,7 @@ impl Seed {
             only_on_streams: None,
             mismatch: None,
             is_rival: false,
+            second_cluster: None,
             is_reported: false,
         }
     }

@@ -392,3 +392,13 @@ fn only_lasting_stream_responses_show_blocked_datagrams() {
     assert_eq!(blocked_after(1_200, Channel::Stream), 1);
     assert_eq!(blocked_after(1_300, Channel::Datagram), 0);
 }
+
+#[test]
+fn a_late_response_names_no_other_seed() {
+    let mut table = SeedTable::new(&member(1), "test", &SeedList::new([seed(0), seed(7)]).unwrap(), None);
+    table.poll_seat(at(5), 1, &mut Outbox::default());
+    // In the same instant, index 1 comes to mean this process.
+    table.adopt(at(5), &seeds_of(3));
+    table.record(at(6), &answer(stranger(7), 1, 5));
+    assert!(table.seeds[1].responder.is_none());
+}

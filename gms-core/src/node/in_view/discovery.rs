@@ -69,6 +69,10 @@ impl InView {
                 // have to bootstrap a new cluster with it. That needs a stream, so test one too.
                 let on_stream = may_answer && !self.agreement.proposer.is_idle();
                 self.seeds.poll_back(&self.facts, from, *asker, on_stream, out);
+                if !self.facts.view.contains(asker) {
+                    let time = (self.facts.now, self.facts.timing());
+                    self.seeds.handle_caller(time, from, (cluster_name, seeds, *padding), out);
+                }
                 self.check_address(from, *asker, out);
             }
             DatagramBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Datagram),

@@ -112,6 +112,7 @@ impl Driver {
         }
         self.use_last_addresses(now);
         self.watch_seat(now);
+        self.warnings.set_second_clusters(&self.engine.node().second_clusters());
         let stale = self.names_to_refresh(now);
         stale.iter().for_each(|name| self.resolver.look_up(name));
         self.addresses.is_urgent = !stale.is_empty();
