@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -163,6 +163,13 @@ replicas() {
     beside python_step 20m "replicas: one cluster" env JOINS=80 deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
+}
+
+# Each half-right --join, rolled out to a running cluster.
+rollouts() {
+    is_root || { not_here "rollouts: all" "needs root" && return; }
+    compile
+    python_step 20m "rollouts: all" deploy/tests/rollouts.py "$gms"
 }
 
 # Zones that lose their network again and again. Its deadlines need the whole machine.
