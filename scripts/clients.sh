@@ -4,7 +4,7 @@
 #
 # Usage: scripts/clients.sh TOOLS GMS [WORD]    TOOLS is a folder that keeps linters and caches, and GMS is the program.
 # With WORD, it runs only the conformance cases with that in their names, and leaves out Python's own tests.
-# GMS_RELEASED is the program of release 0.1.2, and GMS_RELEASED_0_1_{4..8} are those of later ones.
+# GMS_RELEASED is the program of release 0.1.2, and GMS_RELEASED_0_1_{4..9} are those of later ones.
 # GMS_TEST_REQUIRE lists what must not be skipped, separated by commas:
 # go, java, node, released, openssl, pidfd, gunicorn, haproxy and namespaces.
 
@@ -19,6 +19,7 @@ GMS_TEST_PROGRAM=$(realpath "$2")
 [ -z "${GMS_RELEASED_0_1_6:-}" ] || GMS_RELEASED_0_1_6=$(realpath "$GMS_RELEASED_0_1_6")
 [ -z "${GMS_RELEASED_0_1_7:-}" ] || GMS_RELEASED_0_1_7=$(realpath "$GMS_RELEASED_0_1_7")
 [ -z "${GMS_RELEASED_0_1_8:-}" ] || GMS_RELEASED_0_1_8=$(realpath "$GMS_RELEASED_0_1_8")
+[ -z "${GMS_RELEASED_0_1_9:-}" ] || GMS_RELEASED_0_1_9=$(realpath "$GMS_RELEASED_0_1_9")
 root=$(realpath "$(dirname "${BASH_SOURCE[0]}")/..")
 suite=$root/clients/conformance
 export GMS_TEST_PROGRAM PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true

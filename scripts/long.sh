@@ -124,6 +124,7 @@ clients() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     GMS_TEST_MOVES=50 clients_step "clients: all languages"
 }
 
@@ -160,6 +161,7 @@ replicas() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     beside python_step 20m "replicas: one cluster" env JOINS=80 deploy/tests/replicas.py "$gms"
     beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
     together
@@ -233,7 +235,7 @@ fuzz() {
 }
 
 # Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All fifteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# All sixteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
 nemesis() {
     local seconds=$((budget < 480 ? budget : 480))
     local service=('An owner within .* under faults' --for "${seconds}s")
@@ -250,6 +252,7 @@ nemesis() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
@@ -266,6 +269,7 @@ nemesis() {
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     beside nemesis_step "nemesis: with 0.1.5" "${crontab[@]}" --seed $((seed + 9)) --older-gms "$GMS_RELEASED_0_1_5"
     beside nemesis_step "nemesis: with 0.1.7" "${crontab[@]}" --seed $((seed + 12)) --older-gms "$GMS_RELEASED_0_1_7"
+    beside nemesis_step "nemesis: with 0.1.9" "${crontab[@]}" --seed $((seed + 14)) --older-gms "$GMS_RELEASED_0_1_9"
     together
 }
 
@@ -297,6 +301,7 @@ artifacts() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     release_files
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
         scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
@@ -312,6 +317,7 @@ releases() {
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
 }
@@ -320,12 +326,12 @@ releases() {
 ordinary() {
     has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
     compile
-    released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.9 GMS_RELEASED_0_1_9
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
     python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_8@e0dcc776" "$gms"
+        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_9@c151a377" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }
@@ -351,8 +357,9 @@ large() {
     # Members of 0.1.7 all send at the same moment. Unoptimised, 40 over QUIC then delay each other into false warnings.
     released 0.1.7 GMS_RELEASED_0_1_7 optimised
     released 0.1.8 GMS_RELEASED_0_1_8 optimised
+    released 0.1.9 GMS_RELEASED_0_1_9 optimised
     release_files
-    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 hundred buffers-udp buffers-quic; do
+    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 upgrade-0.1.9 hundred buffers-udp buffers-quic; do
         wanted "large: $scenario" || continue
         python_step 10m "large: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux $scenario
         sed 's/^/     /' "$log"

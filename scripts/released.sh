@@ -27,6 +27,7 @@ declare -A commits=(
     [0.1.6]=1b17bb2bfa760b57a8f78a3c48a310f196fb8f1a
     [0.1.7]=d84924286537e8a13ad4a48cb1232b8760a3c515
     [0.1.8]=e0dcc7761e8711e8bf66f760b4967e86cf5d7fe4
+    [0.1.9]=c151a377a620ec82ed9646cf024cf311eb2427e5
 )
 mapfile -t versions < <(printf '%s\n' "${!commits[@]}" | sort -V)
 libraries=(gms-core gms-net gms-udp gms-quic gms-sentinel gms-sim gms-conformance gms-api gms-http)

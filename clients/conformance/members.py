@@ -31,6 +31,7 @@ RELEASED_0_1_5 = os.environ.get("GMS_RELEASED_0_1_5")
 RELEASED_0_1_6 = os.environ.get("GMS_RELEASED_0_1_6")
 RELEASED_0_1_7 = os.environ.get("GMS_RELEASED_0_1_7")
 RELEASED_0_1_8 = os.environ.get("GMS_RELEASED_0_1_8")
+RELEASED_0_1_9 = os.environ.get("GMS_RELEASED_0_1_9")
 REQUIRED = os.environ.get("GMS_TEST_REQUIRE", "").split(",")
 # How long anything may take on a loaded machine.
 DEADLINE = 30

@@ -217,6 +217,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "upgrade-udp": partial(upgrade, "udp"),
     "upgrade-quic": partial(upgrade, "quic"),
     "upgrade-0.1.8": partial(upgrade, "quic", "GMS_RELEASED_0_1_8"),
+    "upgrade-0.1.9": partial(upgrade, "quic", "GMS_RELEASED_0_1_9"),
     "hundred": hundred,
     "buffers-udp": partial(usual_buffers, "udp"),
     "buffers-quic": partial(usual_buffers, "quic"),

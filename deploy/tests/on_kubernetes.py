@@ -30,7 +30,7 @@ DEPLOY = engine.ROOT / "deploy"
 IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text())[0]
 WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
 DEADLINE = 300
-RELEASED_CHART = "e0dcc776:deploy/helm"  # 0.1.8
+RELEASED_CHART = "c151a377:deploy/helm"  # 0.1.9
 # Seconds of DNS caching in the runs that are not about DNS.
 SHORT_CACHE = 5
 

@@ -4,7 +4,7 @@
 Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
-only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 to GMS_RELEASED_0_1_8.
+only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 to GMS_RELEASED_0_1_9.
 """
 
 from __future__ import annotations
@@ -487,7 +487,7 @@ def loser_returns(lab: Lab, how: str) -> None:
     assert cluster_id(lab.live) == winner
 
 
-@scenario("older_0.1.7", "younger_0.1.7", "older_0.1.8", "younger_0.1.8")
+@scenario("older_0.1.7", "younger_0.1.7", "older_0.1.8", "younger_0.1.8", "older_0.1.9", "younger_0.1.9")
 def mixed_with_release(lab: Lab, variant: str) -> None:
     """One cluster runs a release. They reunite, and this build then resumes from all directories."""
     which, version = variant.split("_")
@@ -499,7 +499,7 @@ def mixed_with_release(lab: Lab, variant: str) -> None:
     lab.settle()
 
 
-@scenario("0.1.6", "0.1.7", "0.1.8")
+@scenario("0.1.6", "0.1.7", "0.1.8", "0.1.9")
 def released_after_lift(lab: Lab, version: str) -> None:
     """The release joins and takes the service. Then all replicas go back to it, with their directories."""
     reunite(lab, *split(lab))
@@ -700,7 +700,7 @@ def members_only_cut_off(lab: Lab, which: str) -> None:
         lab.heal()
 
 
-@scenario("0.1.7", "0.1.8")
+@scenario("0.1.7", "0.1.8", "0.1.9")
 def members_only_with_release(lab: Lab, version: str) -> None:
     """Replicas of a release join, make their own list behind a cut, and return."""
     members_only(lab, 3)
@@ -754,4 +754,8 @@ def members_only_balancer(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, SCENARIOS, {"0.1.6": "released_in|0.1.6", "0.1.7": "timing_with|0.1.7", "0.1.8": "0.1.8"})
+    main(
+        __doc__,
+        SCENARIOS,
+        {"0.1.6": "released_in|0.1.6", "0.1.7": "timing_with|0.1.7", "0.1.8": "0.1.8", "0.1.9": "0.1.9"},
+    )

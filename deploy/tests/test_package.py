@@ -12,6 +12,7 @@ RELEASES = {
     "0.1.6": "1b17bb2",
     "0.1.7": "d849242",
     "0.1.8": "e0dcc77",
+    "0.1.9": "c151a37",
 }
 UNITS = ["gms", "gms-cron", "gms-job@task"]
 # Only `gms roles run` starts such a job.
@@ -142,6 +143,9 @@ class Defaults(OneHost):
 
     def test_an_upgrade_from_0_1_8_keeps_access_and_units(self) -> None:
         self.check_an_upgrade("0.1.8", operator="root")
+
+    def test_an_upgrade_from_0_1_9_keeps_access_and_units(self) -> None:
+        self.check_an_upgrade("0.1.9", operator="root")
 
     def check_an_upgrade(self, version: str, operator: str) -> None:
         self.offer_release(version)

@@ -1,6 +1,14 @@
 """The release by secret, for turns whose member has died."""
 
-from members import RELEASED_0_1_4, RELEASED_0_1_5, RELEASED_0_1_6, RELEASED_0_1_7, RELEASED_0_1_8, eventually
+from members import (
+    RELEASED_0_1_4,
+    RELEASED_0_1_5,
+    RELEASED_0_1_6,
+    RELEASED_0_1_7,
+    RELEASED_0_1_8,
+    RELEASED_0_1_9,
+    eventually,
+)
 from proxy import now
 from world import NAME, T, needs
 
@@ -74,6 +82,11 @@ def test_members_of_0_1_7_renew_turns_and_take_them_back(w):
 @needs("secrets")
 def test_members_of_0_1_8_renew_turns_and_take_them_back(w):
     renew_and_take_back(w, RELEASED_0_1_8)
+
+
+@needs("secrets")
+def test_members_of_0_1_9_renew_turns_and_take_them_back(w):
+    renew_and_take_back(w, RELEASED_0_1_9)
 
 
 def renew_and_take_back(w, program):

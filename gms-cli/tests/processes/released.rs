@@ -28,10 +28,11 @@ const V0_1_5: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7a35d0
 const V0_1_6: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1b17bb2");
 const V0_1_7: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/d849242");
 const V0_1_8: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/e0dcc77");
+const V0_1_9: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/c151a37");
 /// The releases that have records, oldest first.
-const RELEASES: [&str; 8] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6, V0_1_7, V0_1_8];
+const RELEASES: [&str; 9] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6, V0_1_7, V0_1_8, V0_1_9];
 /// The version of the last one. Only a program that has it may write records.
-const NEWEST: &str = "0.1.8";
+const NEWEST: &str = "0.1.9";
 
 /// The releases from `first` on.
 fn since(first: &str) -> impl Iterator<Item = &'static str> {

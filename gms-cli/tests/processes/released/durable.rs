@@ -69,6 +69,18 @@ fn replicas_keep_their_schedules_with_release_0_1_8() {
     there_and_back("GMS_RELEASED_0_1_8", 4, REPLICAS);
 }
 
+#[test]
+#[ignore = "needs a released gms"]
+fn durable_schedules_survive_with_release_0_1_9() {
+    there_and_back("GMS_RELEASED_0_1_9", 4, SEEDS);
+}
+
+#[test]
+#[ignore = "needs a released gms"]
+fn replicas_keep_their_schedules_with_release_0_1_9() {
+    there_and_back("GMS_RELEASED_0_1_9", 4, REPLICAS);
+}
+
 /// `version` is the newest wire version of the release that `variable` names.
 fn there_and_back(variable: &str, version: u64, prefix: &str) {
     let old = &released(variable);

@@ -12,6 +12,10 @@ fn carry_over(release: &str) {
     for file in ["gms.key", "token", "history.jsonl"] {
         fs::write(dir.path().join(file), recorded(release, file)).unwrap();
     }
+    if since(V0_1_9).any(|it| it == release) {
+        let absences = "history.jsonl.absences.gms";
+        dir.write(absences, recorded(release, absences));
+    }
     let flags = "--key gms.key --token-file token --history-file history.jsonl";
     let mut member = Member::spawn("a", alone(flags).current_dir(&dir));
     // The stored token is a century ahead, so the clock alone can't beat it.

@@ -14,6 +14,14 @@ fn quiet_lists_warn_everybody_with_release_0_1_8() {
     everybody_is_warned(CURRENT, &old);
 }
 
+#[test]
+#[ignore = "needs a released gms"]
+fn quiet_lists_warn_everybody_with_release_0_1_9() {
+    let old = released("GMS_RELEASED_0_1_9");
+    everybody_is_warned(&old, CURRENT);
+    everybody_is_warned(CURRENT, &old);
+}
+
 fn everybody_is_warned(voter: &str, workers: &str) {
     let cluster = Cluster::with_flags(6, "--heartbeat-recipients 1 --with-quiet --log error");
     let start = |n: usize| {

@@ -69,6 +69,14 @@ fn a_joiner_brings_its_jobs_with_release_0_1_8() {
     brings_its_jobs(V0_1_8, build(CURRENT, &["run"]), build(&old, &["run"]));
 }
 
+#[test]
+#[ignore = "needs a released gms"]
+fn a_joiner_brings_its_jobs_with_release_0_1_9() {
+    let old = released("GMS_RELEASED_0_1_9");
+    brings_its_jobs(V0_1_9, build(&old, &["run"]), build(CURRENT, &["run"]));
+    brings_its_jobs(V0_1_9, build(CURRENT, &["run"]), build(&old, &["run"]));
+}
+
 /// The joiner's directory has two pauses, an undelivered notice and an open run.
 fn brings_its_jobs(release: &str, founder: Command, joiner: Command) {
     let (cluster, _) = stored_replicas(release);

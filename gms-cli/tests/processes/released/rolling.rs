@@ -110,6 +110,18 @@ fn upgrade_and_downgrade_with_release_0_1_8_over_quic() {
 
 #[test]
 #[ignore = "needs a released gms"]
+fn upgrade_and_downgrade_with_release_0_1_9_over_udp() {
+    there_and_back("GMS_RELEASED_0_1_9", 4, UDP);
+}
+
+#[test]
+#[ignore = "needs a released gms"]
+fn upgrade_and_downgrade_with_release_0_1_9_over_quic() {
+    there_and_back("GMS_RELEASED_0_1_9", 4, QUIC);
+}
+
+#[test]
+#[ignore = "needs a released gms"]
 fn any_order_with_release_0_1_2_and_one_seed() {
     in_every_order(1);
 }

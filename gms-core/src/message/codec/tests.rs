@@ -17,13 +17,14 @@ const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
 const GOLDEN: &str = "gms-core/src/message/codec/golden.txt";
 /// The golden bytes as each release had them. No test writes these files.
-const RELEASED: [&str; 6] = [
+const RELEASED: [&str; 7] = [
     "gms-cli/tests/released/b40744b/wire.txt",
     "gms-cli/tests/released/b3ec37b/wire.txt",
     "gms-cli/tests/released/7a35d0b/wire.txt",
     "gms-cli/tests/released/1b17bb2/wire.txt",
     "gms-cli/tests/released/d849242/wire.txt",
     "gms-cli/tests/released/e0dcc77/wire.txt",
+    "gms-cli/tests/released/c151a37/wire.txt",
 ];
 
 /// After an addition to the format, run this with `GMS_UPDATE_SNAPSHOTS=1`.
