@@ -22,6 +22,7 @@ use crate::view::{Change, View, ViewId};
 mod display;
 mod explain;
 pub(crate) mod hints;
+pub(crate) mod lists;
 pub(crate) mod search;
 pub(crate) mod status;
 mod view_change;
@@ -206,7 +207,7 @@ pub enum SeedAnswer {
     NotInCluster,
     /// The seed is in a cluster that has lost its majority.
     Isolated,
-    /// The seed is in a cluster with other seeds.
+    /// The seed has another seed list. It may be in no cluster yet.
     OtherSeeds(String),
     /// The seed named a coordinator.
     Coordinator(SocketAddr),

@@ -6,8 +6,9 @@
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::hints::{
-    LEAVE_LOOPBACK, misfit, on_loopback, open_port, silence, waiting, wrong_address,
+    LEAVE_LOOPBACK, align, misfit, on_loopback, open_port, silence, waiting, wrong_address,
 };
+pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};

@@ -47,6 +47,7 @@ mod measures;
 mod member_log;
 mod members;
 mod network;
+mod overheard;
 mod priority;
 mod questions;
 mod quiet_log;

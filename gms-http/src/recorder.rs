@@ -136,6 +136,9 @@ impl Recorder {
                 }
             }
             EventKind::Waiting { advice, refusal, .. } => {
+                if let Some(hint) = gms_core::internal::peer_report(&self.gms).join_hint {
+                    *advice = hint.to_string();
+                }
                 let port = self.gms.me().endpoint.addr.port();
                 if let Core::Waiting { seeds, .. } = &stamped.event
                     && let Some(blocked) = self.blocked_udp.advice(&self.gms.stats(), seeds, port)

@@ -81,7 +81,7 @@ pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warni
     let what = format!("--join leads to {at}, which {answer}, so the list lacks it.");
     let next = match answer {
         SeedAnswer::Misfit(Misfit::Key) => SAME_KEY,
-        _ => "give all replicas the same settings; gms doctor finds the difference",
+        _ => internal::align(&answer.to_string()),
     };
     Some(Warning::new(if view.members_only { "seed_misfit" } else { KEPT_OUT }, what, next))
 }

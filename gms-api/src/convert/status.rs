@@ -179,7 +179,9 @@ fn single_point(view: &view::View) -> Option<Warning> {
 /// Advice that changes no grade. `voters` is `None` if the voters are fixed seeds.
 fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let mut notes = Vec::new();
-    if status.quorum.seeds_total == 2 && voters.is_none() {
+    // Until it has joined, a non-voter only knows two addresses of any members.
+    let knows_voters = status.view.is_some() || status.me.seat.is_some();
+    if status.quorum.seeds_total == 2 && voters.is_none() && knows_voters {
         let what = "With two voters, the cluster stops when either fails.";
         notes.push(warning("two_seeds", what, "add a third voter on any small host, with gms seeds set"));
     }

@@ -149,8 +149,7 @@ pub enum EventKind {
         /// The difference.
         by_ms: u64,
     },
-    /// A process with other settings answers at a missing seed, so two clusters may run. Give both
-    /// the same `--join`.
+    /// A process with other settings answers at a missing seed, so two clusters may run.
     SeedMisfit(SeedReply),
     /// An early warning: a member has missed a heartbeat, and does not respond. Only sent on request.
     #[non_exhaustive]

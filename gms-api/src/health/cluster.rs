@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use gms_core::event::Misfit;
-use gms_core::internal::PeerReport;
 pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
+use gms_core::internal::{ONE_LIST, PeerReport, align};
 use jiff::Timestamp;
 
 use crate::members::WITHHOLDS;
@@ -130,14 +129,7 @@ pub(super) fn missing_seeds(
             1 => " One more voter may fail.",
             _ => " More voters may fail.",
         };
-        let network = match seed.kind() {
-            Some(AnswerKind::OtherFamily) => Misfit::Family.network_advice(),
-            Some(AnswerKind::SmallMtu) => Misfit::Mtu.network_advice(),
-            _ => None,
-        };
-        let next = if let Some(advice) = network {
-            advice.to_owned()
-        } else if seed.kind() == Some(AnswerKind::OtherKey) {
+        let next = if seed.kind() == Some(AnswerKind::OtherKey) {
             String::from(
                 "compare `gms key status` at both; give both the same key file, and run systemctl reload gms or send SIGHUP",
             )
@@ -146,7 +138,7 @@ pub(super) fn missing_seeds(
                 "compare `gms certs status` at both; renew what has expired, and give both the same CA",
             )
         } else if seed.misfit {
-            format!("give {name} and this member the same --join, --cluster and --transport")
+            fit(name, answer, seeds, is_stuck)
         } else if seed.kind() == Some(AnswerKind::Running) && seed.member.is_none() && !is_stuck {
             let_join(name.rsplit(':').next().unwrap_or_default())
         } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
@@ -171,6 +163,21 @@ pub(super) fn missing_seeds(
         };
         problems.push(problem.about([name]));
     }
+}
+
+/// The step for the seed `name`, whose `answer` shows other settings.
+fn fit(name: &str, answer: &str, seeds: &Seeds, is_stuck: bool) -> String {
+    let next = align(answer);
+    // Only a working cluster may offer its list.
+    if next != ONE_LIST || is_stuck {
+        return next.into();
+    }
+    let list: Vec<_> = seeds.seeds.iter().map(|seed| seed.name.as_str()).collect();
+    format!(
+        "unless its cluster is the one to keep, restart the member at {name} with `--join {}`, and without any file `seeds` \
+         in its --state-dir",
+        list.join(",")
+    )
 }
 
 /// Whether this member is in contact with a majority of the voters. Its lease may outlast that contact.

@@ -6,7 +6,7 @@
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
 //! voters are merely cut off. The core words that advice, so that the log says the same.
 
-use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait};
+use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait, align};
 use gms_core::member::Member;
 use gms_core::seeds::SeedName;
 
@@ -68,6 +68,10 @@ pub(crate) fn explain_wait(
 ) {
     let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
+    let next = match (wait, report.misfits.first()) {
+        (Wait::Mismatch(_), Some((_, answer))) => Some(align(&answer.to_string()).into()),
+        _ => next,
+    };
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
     // The replica waits for a bootstrap, which is a problem of its own. Other waits replace the first problem.

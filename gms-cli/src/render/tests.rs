@@ -44,7 +44,7 @@ fn events_are_sentences() {
             json!({ "event": "waiting", "refusal": null, "advice": "start more of them", "seeds": [
                     { "seed": "10.0.0.1:7790", "answer": "does not answer" },
                     { "seed": "10.0.0.2:7790", "answer": "refused the connection" }] }),
-            "waiting for a majority of the seeds: 10.0.0.1:7790 does not answer; 10.0.0.2:7790 refused the connection \
+            "waiting for a cluster: 10.0.0.1:7790 does not answer; 10.0.0.2:7790 refused the connection \
              (start more of them)",
         ),
         (

@@ -103,7 +103,7 @@ fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
     let dead = free_addr();
     let flags = ["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"];
     let answer = format!("seed {dead} refused the connection");
-    refused(3, &flags, &[&answer, "0 of 1 seeds are up, and 1 is needed"]);
+    refused(3, &flags, &[&answer, "no member answers: start one there"]);
 }
 
 #[test]

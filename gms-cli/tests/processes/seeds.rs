@@ -34,10 +34,39 @@ fn a_longer_list_founds_no_second_cluster() {
 fn a_joiner_gets_the_right_list() {
     let first = Member::start("m1", &[]);
     let second = Member::start("m2", &[&first.addr, &free_addr(), &free_addr()]);
-    follow(&first.http, "other_seeds", "the same --join", || {
+    follow(&first.http, "other_seeds", "gms status there", || {
+        let offer = format!("restart this member with `--join {}`", first.addr);
+        until("an offer", || shown(&["status", "--at", &second.http]), |it| it.contains(&offer));
         drop(second);
         Member::start("m2", &[&first.addr])
     });
+}
+
+#[test]
+fn hosts_that_list_only_the_others_get_the_whole_list() {
+    let mut addrs = [free_addr(), free_addr(), free_addr()];
+    addrs.sort();
+    let start = |n: usize, join: &str| Member::start_at(&format!("m{n}"), &addrs[n], &[join], &[]);
+    let others = |n: usize| format!("{},{}", addrs[(n + 1) % 3], addrs[(n + 2) % 3]);
+    let mut members = [0, 1, 2].map(|n| start(n, &others(n)));
+    let all = addrs.join(",");
+    let offer = format!("`--join {all}`");
+    for (n, member) in members.iter_mut().enumerate() {
+        member.wait(|event| event["advice"].as_str().is_some_and(|it| it.contains(&offer)));
+        until("an offer", || shown(&["status", "--at", &member.http]), |it| it.contains(&offer));
+        let doctor = shown(&["doctor", "--bind", &addrs[n], "--join", &others(n), "--http", "off"]);
+        assert!(doctor.contains(&offer), "{doctor}");
+    }
+    drop(members);
+    wait_one_view([0, 1, 2].map(|n| start(n, &all)).iter());
+}
+
+#[test]
+fn a_guest_does_not_pass_its_join_on() {
+    let guest = Member::start("m4", &[&free_addr()]);
+    let status = || shown(&["status", "--at", &guest.http]);
+    let said = until("a step", status, |it| it.contains("start gms on those hosts"));
+    assert!(said.contains("it finds no running member") && !said.contains("same --join"), "{said}");
 }
 
 #[test]

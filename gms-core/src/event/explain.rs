@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::seeds::{SeedList, SeedName, quorum};
 
 use super::hints::open_port;
+use super::lists::ONE_LIST;
 use super::search::Search;
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
 
@@ -109,6 +110,12 @@ fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
             let dns = if seed.address().is_none() { " and DNS is right" } else { "" };
             format!("; if the silent ones run{dns}, {}", open_port(seed.host_and_port().1))
         });
+        // Only a voter knows that its list is the voters'. Any other process may list any members.
+        if up == 0 {
+            return format!(
+                "no member answers: start one there, or put a running member into --join{firewall}"
+            );
+        }
         return format!(
             "{up} of {} seeds are up, and {needed} {verb} needed: start more of them, or correct --join{firewall}",
             seeds.len()
@@ -122,8 +129,8 @@ fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
     };
     let port = mine.rsplit(':').next().unwrap_or_default();
     format!(
-        "enough seeds are up, but they did not start a cluster: check that port {port} passes UDP and TCP both ways; \
-         `gms doctor` tests that, and also --join, --name and --advertise"
+        "enough seeds are up, but they did not start a cluster: check that each has its own --name, and that port {port} \
+         passes UDP and TCP both ways; `gms doctor` tests both, and also --join and --advertise"
     )
 }
 
@@ -142,10 +149,10 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         SeedAnswer::OtherSeeds(seeds) if *seeds == SeedList::placeholder().as_join() => {
             return format!("{seed} is a replica: start this member with the same `--join any:HOST`");
         }
-        SeedAnswer::OtherSeeds(seeds) => {
+        // This answer does not show whose list is right.
+        SeedAnswer::OtherSeeds(_) => {
             return format!(
-                "{seed} {response}: give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`; if that seed is \
-                 permanently off, restart this member; if its list is right, use `--join {seeds}`"
+                "{seed} {response}: {ONE_LIST}; if that seed is permanently off, restart this member"
             );
         }
         SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),
@@ -204,8 +211,9 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
         let misfit = "seed 10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
         for (answers, advice) in [
             ([TwoProcesses, NotInCluster], "10.0.0.1:7790 leads to this member and to another process"),
-            ([ThisProcess, NotInCluster], "check that port 7790 passes UDP and TCP"),
+            ([ThisProcess, NotInCluster], "its own --name, and that port 7790 passes UDP and TCP"),
             ([ThisProcess, NoAnswer], "if the silent ones run, open port 7790"),
+            ([Refused, Refused], "no member answers: start one there"),
             ([NotInCluster, NotInCluster], "this member is not in its own seed list"),
             ([Coordinator(addr(7)), NoAnswer], "the coordinator at 10.0.0.8:7790 did not let this member in"),
             ([NoAnswer, OtherCluster("orders".into())], misfit),
@@ -216,10 +224,10 @@ could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start mo
     }
 
     #[test]
-    fn other_seeds_need_one_correction() {
+    fn a_list_is_not_offered_for_its_mere_difference() {
         let said = failure(vec![SeedAnswer::OtherSeeds("10.0.0.9:7790".into())]);
-        assert!(said.contains(": give both the same --join, and grow a running cluster"), "{said}");
-        assert!(said.contains("`--join 10.0.0.9:7790`"), "{said}");
+        assert!(said.contains(ONE_LIST), "{said}");
+        assert!(!said.contains("--join 10.0.0.9"), "{said}");
         assert!(!said.contains("or correct --join"), "{said}");
     }
 }

@@ -6,10 +6,12 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use crate::seeds::SeedName;
+use crate::config::plain_name;
 use crate::seeds::join::{Join, parse_join};
+use crate::seeds::{SeedList, SeedName};
 
-use super::SeedAnswer;
+use super::lists::ONE_LIST;
+use super::{Misfit, SeedAnswer};
 
 /// The default port of the HTTP API, which is easily taken for the members' own.
 const HTTP_PORT: u16 = 7780;
@@ -38,14 +40,42 @@ pub fn waiting(seeds: &[(impl Display, impl Display)], why: &str) -> String {
         return format!("waiting for a cluster: {why}");
     }
     let parts: Vec<String> = seeds.iter().map(|(seed, answer)| format!("{seed} {answer}")).collect();
-    format!("waiting for a majority of the seeds: {} ({why})", parts.join("; "))
+    // A non-voter may list any members, so a majority of its list means nothing.
+    let is_listed = seeds.iter().any(|(_, answer)| answer.to_string() == SeedAnswer::ThisProcess.to_string());
+    let awaited = if is_listed { "a majority of the seeds" } else { "a cluster" };
+    format!("waiting for {awaited}: {} ({why})", parts.join("; "))
 }
 
 /// Says that a process with other settings answers at a listed address, and what to do.
 pub fn misfit(at: impl Display, answer: impl Display) -> String {
-    format!(
-        "the process at {at} {answer}: it is no part of this cluster; give both the same --join, --cluster, --transport, and --key or CA"
-    )
+    let next = align(&answer.to_string());
+    format!("the process at {at} {answer}: it is no part of this cluster; {next}")
+}
+
+/// Returns the step that names the setting in which a process differs. It takes the text of that process's
+/// `answer`, because events and members of older releases have nothing else.
+pub fn align(answer: &str) -> &'static str {
+    let is = |misfit: &Misfit| answer == misfit.to_string();
+    let starts_like = |empty: SeedAnswer| answer.starts_with(empty.to_string().trim_end_matches('"'));
+    if let Some(next) = [Misfit::Family, Misfit::Mtu].into_iter().find(is).and_then(Misfit::network_advice) {
+        next
+    } else if is(&Misfit::Transport) {
+        "give both the same --transport"
+    } else if is(&Misfit::Key) {
+        "give both the same --key file"
+    } else if is(&Misfit::Certificate) {
+        "give both valid certificates of one CA, for the same --cluster"
+    } else if answer == SeedAnswer::OtherSeeds(SeedList::placeholder().as_join()).to_string() {
+        "only one of the two has --join any:, so restart the newcomer with the --join of the cluster's members"
+    } else if starts_like(SeedAnswer::OtherSeeds(String::new())) {
+        ONE_LIST
+    } else if plain_name(answer.trim_end_matches('"')).is_some() {
+        "give both the same --cluster, and --members-only to both or to neither"
+    } else if is(&Misfit::Cluster) || starts_like(SeedAnswer::OtherCluster(String::new())) {
+        "give both the same --cluster"
+    } else {
+        "run gms doctor, which finds the setting that differs"
+    }
 }
 
 /// Says that the replica `me` gets no answer at the `silent` addresses, and what to do. `named` spells
@@ -99,6 +129,24 @@ pub fn wrong_address(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_misfit_names_only_the_setting_that_differs() {
+        let members_only = format!("shop{}", crate::config::MEMBERS_ONLY_SUFFIX);
+        for (answer, flags) in [
+            (SeedAnswer::Misfit(Misfit::Transport), &["--transport"][..]),
+            (SeedAnswer::Misfit(Misfit::Key), &["--key"]),
+            (SeedAnswer::Misfit(Misfit::Cluster), &["--cluster"]),
+            (SeedAnswer::OtherCluster("shop".into()), &["--cluster"]),
+            (SeedAnswer::OtherCluster(members_only), &["--cluster", "--members-only"]),
+            (SeedAnswer::OtherSeeds("10.0.0.9:7790".into()), &["--join"]),
+            (SeedAnswer::OtherSeeds(SeedList::placeholder().as_join()), &["--join", "--join"]),
+        ] {
+            let said = misfit("10.0.0.2:7790", &answer);
+            let named: Vec<_> = said.split([' ', ',']).filter(|word| word.starts_with("--")).collect();
+            assert_eq!(named, flags, "{said}");
+        }
+    }
 
     #[test]
     fn only_a_chosen_port_is_advised_for_join() {

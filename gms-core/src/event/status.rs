@@ -12,6 +12,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
+use super::lists::JoinHint;
 use super::{QuorumReport, SeedAnswer};
 
 /// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
@@ -51,6 +52,8 @@ pub struct PeerReport {
     pub lossy: Vec<String>,
     /// The voters that have left as planned, although no majority remained to remove them.
     pub departed: Vec<String>,
+    /// Why it is in no cluster, if the seeds' answers alone don't say so.
+    pub join_hint: Option<JoinHint>,
 }
 
 /// A member's lifecycle state.

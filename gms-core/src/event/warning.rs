@@ -147,7 +147,7 @@ impl Warning {
                  other's voters in --join; to keep both, give one its own --cluster"
             }
             Self::OtherSeeds { .. } => {
-                "give both the same --join, and grow a running cluster with `gms seeds set` or `gms seeds add`"
+                "gms status there says which side to restart with which --join; to add voters, use `gms seeds set` or `gms seeds add`"
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
             Self::SharedSeat { .. } => {

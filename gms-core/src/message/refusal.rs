@@ -32,7 +32,7 @@ pub enum JoinRefusal {
     Record(String),
     /// The joiner was started with another seed list.
     #[error(
-        "this process was started with the seeds {joiner}, and the cluster has {cluster}: give all processes the same --join"
+        "this process was started with the seeds {joiner}, and the cluster has {cluster}: restart the process with the cluster's list in --join"
     )]
     Seeds {
         /// The joiner's seeds.

@@ -48,6 +48,7 @@ use crate::runtime::handle::Gms;
 use crate::runtime::member_log::MemberLog;
 use crate::runtime::members::MemberList;
 use crate::runtime::network::Network;
+use crate::runtime::overheard::Overheard;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, RequestQueue};
@@ -105,6 +106,7 @@ pub(super) struct Driver {
     watchdogs: Watchdogs,
     warnings: Warnings,
     log: MemberLog,
+    overheard: Overheard,
     questions: Questions,
     pub(super) priority: SeedPriority,
     /// Whether the address was found from the routes, and changes with them.
@@ -195,6 +197,7 @@ impl Driver {
             watchdogs: Watchdogs::default(),
             warnings: Warnings::default(),
             log: MemberLog::default(),
+            overheard: Overheard::new(gms.cluster_name().into()),
             questions: Questions::default(),
             priority: SeedPriority::default(),
             follows_routes: false,
@@ -376,6 +379,9 @@ impl Driver {
                 if !calls_another(&datagram, &self.me.name) {
                     self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
                 }
+                if self.engine.node().view().is_none() {
+                    self.overheard.handle_datagram(now, from, &datagram.body);
+                }
                 let step = StepKind::ReceivedDatagram { from, datagram: &datagram };
                 self.trace.record(now, &self.me, step);
                 Input::Datagram { from, received_at: received_at.min(now), datagram }
@@ -396,6 +402,9 @@ impl Driver {
                 };
                 counters.frames_received.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::ReceivedFrame { from, frame: &frame });
+                if self.engine.node().view().is_none() {
+                    self.overheard.handle_frame(now, from, &frame.body);
+                }
                 Input::Frame { from, reply, received_at: received_at.min(now), frame }
             }
             Incoming::Unreachable { to } => {
@@ -570,6 +579,9 @@ impl Driver {
             Output::SendStream { to, frame, deadline, token } => {
                 counters.frames_sent.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::SentFrame { to, frame: &frame });
+                if let (Destination::Address(to), None) = (to, self.engine.node().view()) {
+                    self.overheard.handle_sent_frame(now, to, &frame.body);
+                }
                 match to {
                     Destination::Address(to) if self.engine.needs_new_connection(token) => {
                         self.effects.send_frame_fresh(to, &frame, deadline)
@@ -669,6 +681,8 @@ impl Driver {
                 self.granted.remove(&(role.clone(), *token)).into_iter().for_each(deliver)
             }
             Event::Waiting { refusal: Some(JoinRefusal::Unreachable(_)), .. } => self.note_unreachable(),
+            // The log and the readers of the event take its advice from the report.
+            Event::Waiting { .. } => self.publish_peer_report(now, &self.engine.node().status(now)),
             Event::ViewInstalled(change) => {
                 self.transport.note_view(&change.view);
                 self.members.send_modify(|list| list.record_departures(change));

@@ -10,6 +10,7 @@
 
 use gms_text::escape;
 
+use crate::config::plain_name;
 use crate::event::search::Search;
 use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, advice, hints};
 use crate::member::Member;
@@ -78,7 +79,10 @@ impl MemberLog {
             (Some(refusal), Some(blocked)) => Some(format!("{refusal}; {blocked}")),
             (Some(refusal), None) => Some(refusal.to_string()),
             (None, Some(blocked)) => Some(blocked),
-            (None, None) => search.as_ref().is_none_or(Search::is_news).then(|| advice(seeds)),
+            (None, None) => match &shared.peer_report.load().join_hint {
+                Some(hint) => Some(hint.to_string()),
+                None => search.as_ref().is_none_or(Search::is_news).then(|| advice(seeds)),
+            },
         };
         if let Some(why) = why {
             let line = hints::waiting(seeds, &why);
@@ -130,7 +134,11 @@ impl MemberLog {
         if let Some((at, answer)) = report.misfits.first()
             && is_new(Finding::OtherSettings)
         {
-            let line = hints::misfit(at, answer);
+            let mut line = hints::misfit(at, answer);
+            // Only this side's name has the mark of that mode, so the answer alone does not show it.
+            if matches!(answer, SeedAnswer::OtherCluster(name) if plain_name(name).is_none()) {
+                line += ", and --members-only to both or to neither";
+            }
             tracing::warn!(target: "gms::replica", "{}", escape(&line));
         }
         if let Some(name) = &report.loopback

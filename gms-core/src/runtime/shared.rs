@@ -94,7 +94,7 @@ pub(super) struct Shared {
     pub(super) members: watch::Receiver<MemberList>,
     pub(super) followers: Arc<Followers>,
     pub(super) replica_report: ArcSwapOption<ReplicaReport>,
-    /// Renewed with each request for the status.
+    /// Renewed with each request for the status, and before each event `Waiting`.
     pub(super) peer_report: ArcSwap<PeerReport>,
     pub(super) members_only: bool,
     /// Whether the application has called `set_health`.

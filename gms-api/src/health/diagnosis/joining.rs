@@ -23,6 +23,9 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return grouping
             .add(words, |it| it.is(&["not_joined", "needs_bootstrap", "seed_missing", "seed_misfit"]));
     }
+    if let Some(words) = overheard(facts) {
+        return grouping.add(words, |it| it.is(&["not_joined", "seed_missing", "seed_misfit"]));
+    }
     if other_settings(facts, grouping) {
         return;
     }
@@ -53,6 +56,14 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     }
 }
 
+/// Explains a wait that the member itself has explained, unless another has refused it since.
+fn overheard(facts: &Facts<'_>) -> Option<Words> {
+    let hint = facts.peers.join_hint.as_ref().filter(|_| facts.refusal.is_none())?;
+    let missing = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true));
+    let summary = format!("{} is in no cluster yet: {}.", facts.view.me, hint.what);
+    Some((summary, missing.map(|it| answer(facts, it)).collect(), hint.next.clone()))
+}
+
 /// Explains why a member with fixed seeds can't join, from what each seed answered.
 fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
     let (me, quorum, waiting) = (&facts.view.me, &facts.view.quorum, facts.waiting_voters());
@@ -69,7 +80,8 @@ fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
         return Some((summary, [details, cause].concat(), next));
     }
     let mut next = if has(AnswerKind::Refused) {
-        String::from("start gms on those hosts, with the same --join; if it runs, see gms status there")
+        // Those hosts may belong to a running cluster, and would start another with this member's `--join`.
+        String::from("start gms on those hosts; if it runs, see gms status there")
     } else if has(AnswerKind::Silent) {
         let has_names = missing.iter().any(|it| it.name.parse::<SocketAddr>().is_err());
         let dns = if has_names { " and DNS is right" } else { "" };
@@ -80,8 +92,13 @@ fn waits_for_seeds(facts: &Facts<'_>) -> Option<Words> {
     } else {
         String::from("correct those names in --join or in DNS")
     };
+    // A voter counts itself. Any other member may list any members, so their number means nothing.
+    if running == 0 {
+        next += "; or put a running member into --join here";
+        return Some((format!("{me} is in no cluster yet: it finds no running member."), details, next));
+    }
     // The first host of a new cluster has nothing to recover.
-    if !facts.history.views.is_empty() && running > 0 {
+    if !facts.history.views.is_empty() {
         next += "; after a permanent loss, see gms recover --help";
     }
     let summary = format!(

@@ -27,6 +27,13 @@ use crate::time::Timestamp;
 use super::Driver;
 
 impl Driver {
+    pub(super) fn publish_peer_report(&self, now: Timestamp, status: &crate::event::Status) {
+        let node = self.engine.node();
+        let mut report = node.peer_report();
+        report.join_hint = self.overheard.hint(now, status, node.seeds());
+        self.shared.peer_report.store(report.into());
+    }
+
     pub(super) fn handle_requests(&mut self, now: Timestamp) {
         for request in std::mem::take(&mut self.queued_requests) {
             match request {
@@ -55,8 +62,9 @@ impl Driver {
             Request::Status(reply) => {
                 // The caller reads the report next, to learn whether this view's list is withheld.
                 self.publish_report();
-                self.shared.peer_report.store(self.engine.node().peer_report().into());
-                reply.send(self.engine.node().status(now));
+                let status = self.engine.node().status(now);
+                self.publish_peer_report(now, &status);
+                reply.send(status);
             }
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));

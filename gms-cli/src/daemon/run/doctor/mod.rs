@@ -9,6 +9,7 @@ mod cluster;
 mod here;
 mod inbound;
 mod listener;
+mod lists;
 mod machine;
 mod member;
 mod path;

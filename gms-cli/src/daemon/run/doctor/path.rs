@@ -23,7 +23,7 @@ use super::here::Here;
 use super::inbound::{Inbound, let_in, unchecked};
 use super::member::Running;
 use super::seeds::{self, Seed};
-use super::{Finding, Grade, cluster, replicas, rights, settings, source, takeover};
+use super::{Finding, Grade, cluster, lists, replicas, rights, settings, source, takeover};
 use crate::args::RunArgs;
 use crate::exit::Failure;
 
@@ -64,10 +64,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
     let view = OptionFuture::from(view).await.flatten();
-    // Each seed has one vote, its seat. Note whether a member of the view holds it.
-    for seed in &mut seeds {
-        seed.seat = view.as_ref().and_then(|view| cluster::seat(seed, view, running.as_ref()));
-    }
+    note_seats(&mut seeds, view.as_ref(), running.as_ref());
 
     let mut findings = vec![here.port(bind_error, &heard_here)];
     findings.extend(source_finding);
@@ -79,6 +76,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     } else {
         seeds::judge(args, &question, &seeds, heard.clone())
     });
+    lists::add_step(&mut findings, here, &question, (&seeds, &heard)).await;
     findings.extend(match (&witness, &view) {
         (_, Some(view)) => cluster::judge(here, heard_here.info.as_ref(), &seeds, view)?,
         (Some((at, _)), None) => vec![cluster::unseen(*at)],
@@ -105,6 +103,13 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
 
     findings.extend(check_rights(args, view.as_ref()).await);
     Ok(findings)
+}
+
+/// Each seed has one vote, its seat. Notes whether a member of the view holds it.
+fn note_seats(seeds: &mut [Seed], view: Option<&View>, running: Option<&Running<'_>>) {
+    for seed in seeds {
+        seed.seat = view.and_then(|view| cluster::seat(seed, view, running));
+    }
 }
 
 async fn check_rights(args: &RunArgs, view: Option<&View>) -> Vec<Finding> {
@@ -134,11 +139,14 @@ async fn with_learned_seeds(
     };
     let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
     let has_fixed_seeds = !(seeds.is_empty() || question.is_from_replica() || is_automatic(list));
+    // One address of a cluster with several voters is enough. A sole voter may have been started by mistake.
+    let is_voter = seeds.iter().any(|seed| seed.is_here);
+    let is_convinced = list.len() > 1 && !is_voter || seeds.iter().all(belongs);
     let learns = has_fixed_seeds
         && !list.has_names_of(&question.seeds)
         && (has_loopback(&question.seeds) || !has_loopback(list))
         && matches!(settings::stored_seeds(args), Ok(None))
-        && seeds.iter().all(belongs);
+        && is_convinced;
     let learned = RunArgs { join, ..args.clone() };
     (learns && !lists_itself(&learned).await).then_some(learned)
 }

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use gms_core::internal::ONE_LIST;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;
@@ -133,7 +134,8 @@ pub(super) fn none(running: Option<&ClusterInfo>) -> Finding {
         let what = format!("the running member has {seeds}, which were not checked");
         return Finding::new(Grade::Note, "seeds", what, "give gms doctor the member's --join");
     }
-    let next = "give all members the same --join, unless this one is to stay alone";
+    let next =
+        "to join a cluster, put a running member into --join; in a new one, each voter lists all voters";
     Finding::new(Grade::Note, "seeds", "without --join, this member is a cluster of its own", next)
 }
 
@@ -162,20 +164,12 @@ fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo
     let is_alone_there = has_loopback(&info.seeds) && !has_loopback(own);
     let works = !is_alone_there && info.membership.as_ref().is_some_and(|membership| !membership.isolated);
     let (grade, what, next) = match settings::stored_seeds(args) {
-        Ok(Some(_)) => (
-            Grade::Problem,
-            "has other seeds than those in --state-dir",
-            "if its list is right, put that into --join, delete the file `seeds` there and restart",
-        ),
+        Ok(Some(_)) => (Grade::Problem, "has other seeds than those in --state-dir", ONE_LIST),
         // A member with an empty directory follows such a cluster (st-16).
         Ok(None) if works && args.member.state_dir.is_some() => {
             (Grade::Warning, "has other seeds, which this member takes over", "put them into --join")
         }
-        _ => (
-            Grade::Problem,
-            "was started with other seeds",
-            "give all members the same --join; after `gms seeds set`, that is the new list",
-        ),
+        _ => (Grade::Problem, "was started with other seeds", ONE_LIST),
     };
     Finding::new(grade, about, format!("{what}: {}", info.seeds), next)
 }
@@ -206,10 +200,15 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         let next = "start their machines, or repair the network or the firewall between them";
         findings.push(Finding::new(Grade::Problem, "majority", what, next));
     } else if findings.iter().all(|finding| finding.grade != Grade::Problem) {
-        let next = format!("the cluster works as soon as {needed} are up");
+        // A voter counts itself. Any other member may list any members, so their number means nothing.
+        let next = if up == 0 {
+            String::from("this member does not vote, and joins once one of them is in a working cluster")
+        } else {
+            format!("the cluster works as soon as {needed} are up")
+        };
         findings.push(Finding::new(Grade::Note, "majority", what, next));
     }
-    if seeds.len() == 2 {
+    if seeds.len() == 2 && up > 0 {
         let what = "with two voters, the cluster stops when either fails";
         findings.push(Finding::new(Grade::Note, "seeds", what, "add a third seed on any small host"));
     }
@@ -229,12 +228,12 @@ fn name(seed: &Seed) -> Option<Finding> {
         )),
         [_] if seed.is_here => Some(Finding::ok(about, "is this host")),
         [_] => None,
-        [first, ..] => Some(Finding::new(
+        [_, ..] => Some(Finding::new(
             Grade::Warning,
             about,
             format!("its name leads to {} addresses, and a seed is one process", seed.found.len()),
             format!(
-                "name one host in --join, such as {first}; for identical replicas, use --join any:{}",
+                "give each voter its own name or address in --join; for identical replicas, use --join any:{}",
                 seed.name
             ),
         )),
