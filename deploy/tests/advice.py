@@ -5,7 +5,8 @@ Usage: deploy/tests/advice.py GMS [CASE...]    Needs root, iproute2 and nftables
 
 Each row of TABLE runs in its modes, at the first start or in a running cluster. Status must name the fault on
 both sides, and must not turn healthy again before the cure. Its step must lead to one healthy cluster.
-Commands run as printed. The judge and AT_ONCE are those of replicas.py.
+Commands run as printed. first_starts.py adds the rows that paste a setting. The judge and AT_ONCE are
+those of replicas.py.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+import first_starts
 from lab import DEADLINE, sh, until
 from replica_lab import Lab, Replica, T, note, spawn
 from replicas import DISK, main
@@ -545,6 +547,10 @@ def new_address(lab: Lab) -> None:
     assert site.members[1].get("status")["timeout_advice"]["delay_ms"] < T * 400, site.status(1)
 
 
+def first_start(case: Callable[[Site], None], lab: Lab) -> None:
+    case(Site(lab, "seeds"))
+
+
 SPELLINGS = {"pool": "any:web", "names": "any:n1,n2,n3,n4,n5", "addresses": f"any:{SEEDS},10.0.0.4,10.0.0.5"}
 # The longest come first.
 CASES: dict[str, Callable[[Lab], None]] = {
@@ -564,6 +570,7 @@ CASES: dict[str, Callable[[Lab], None]] = {
     "spare_addresses": spare_addresses,
     "lasting_cut": lasting_cut,
     "many_jobs": many_jobs,
+    **{f"paste_{name}": partial(first_start, case) for name, case in first_starts.CASES.items()},
     "new_address": new_address,
     **{
         f"{row.fault.__name__}_{mode}_{moment}": partial(play, row, mode, moment)

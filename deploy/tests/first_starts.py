@@ -1,0 +1,203 @@
+"""The rows of advice.py for a first start with a wrong setting. They paste what GMS offers, literally.
+
+A row names every list that the log, status and the doctor may print after `--join`, so no offer goes
+untried. The result must be one healthy cluster with the intended voters. A judged service runs all along.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from lab import sh, until
+from replica_lab import T
+
+if TYPE_CHECKING:
+    from advice import Site
+
+SOURCES = ("log", "status", "doctor")
+OFFER = re.compile(r"--join (\d[\d.:,]*\d)")
+
+
+def spell(hosts: str, port: str = "") -> str:
+    """Each digit of `hosts` stands for one."""
+    return ",".join(f"10.0.0.{it}{port}" for it in hosts)
+
+
+def start(site: Site, host: int, join: str) -> None:
+    site.lab.join = join
+    site.start(host)
+
+
+def read(site: Site, host: int, source: str) -> str:
+    if source == "log":
+        return Path(f"h{host}.log").read_text()
+    return site.run(host, f"gms {source}")[1]
+
+
+def wait_for(site: Site, host: int, source: str, pattern: str) -> str:
+    texts = [""]
+
+    def matches() -> object:
+        texts[0] = read(site, host, source)
+        return re.search(pattern, texts[0])
+
+    until(f"{pattern!r} in the {source} of h{host}", matches)
+    return texts[0]
+
+
+def prepare(site: Site, flags: str = "") -> None:
+    site.install(4)
+    site.lab.flags, site.lab.has_service = flags, True
+
+
+def expect_voters(site: Site, voters: str) -> None:
+    site.expect_health()
+    for member in site.members.values():
+        seats = {it["name"]: it["member"] for it in member.get("view")["seeds"]}
+        assert seats == {spell(it, ":7790"): f"h{it}" for it in voters}, seats
+    site.lab.owner()
+
+
+@dataclass
+class Row:
+    # The `--join` of the hosts that start, in this order.
+    joins: dict[int, str]
+    # The host whose operator reads, and what each of its sources must say.
+    reader: int
+    says: str
+    voters: str
+    # Each list that may be offered.
+    offers: tuple[str, ...] = ()
+    # The words before the offer that the operator takes, and the hosts that get it.
+    takes: str = ""
+    pastes_on: str = ""
+    # What the operator starts or restarts by the words of the step.
+    then: dict[int, str] = field(default_factory=dict)
+    # How many of the first hosts have a working cluster before the others start.
+    founders: int = 0
+    sources: tuple[str, ...] = SOURCES
+    flags: str = ""
+
+
+def check_offers(site: Site, row: Row, sources: tuple[str, ...]) -> None:
+    allowed = {spell(it, ":7790") for it in row.offers}
+    for host in site.members:
+        for source in sources:
+            text = read(site, host, source)
+            assert set(OFFER.findall(text)) <= allowed, f"h{host} is offered another list:\n{text}"
+            # On a host that `--join` names alone, that would start a second cluster.
+            assert "same --join" not in text, text
+
+
+def paste(row: Row, site: Site) -> None:
+    prepare(site, row.flags)
+    for count, (host, join) in enumerate(row.joins.items(), 1):
+        start(site, host, spell(join))
+        if count == row.founders:
+            site.lab.owner()
+    texts = [wait_for(site, row.reader, source, row.says) for source in row.sources]
+    check_offers(site, row, SOURCES)
+    if row.takes:
+        taken = [re.findall(f"{row.takes} `--join ([^`]+)`", text) for text in texts]
+        assert all(taken), texts
+        [offer] = {it for found in taken for it in found}
+        for host in map(int, row.pastes_on):
+            start(site, host, offer)
+            # The operator may stop here, and read again.
+            time.sleep(1.5 * T)
+            check_offers(site, row, ("log", "status"))
+    for host, join in row.then.items():
+        start(site, host, spell(join))
+    expect_voters(site, row.voters)
+
+
+def other_setting(flag: str, site: Site) -> None:
+    """Host 3 differs in one setting. Both sides must name that one, and no other."""
+    prepare(site)
+    right = site.lab.security
+    sh("gms certs ca 2>&1; gms certs member third --cluster shop 2>&1")
+    certificates = "--tls-ca ca.pem --tls-cert third.pem --tls-key third.key"
+    wrong = {
+        "--cluster": right.replace("shop", "shpo"),
+        "--transport": f"--cluster shop --transport quic {certificates}",
+    }
+    for host in 1, 2, 3:
+        site.lab.security = wrong[flag] if host == 3 else right
+        start(site, host, spell("123"))
+    for host in 1, 3:
+        for source in SOURCES:
+            text = wait_for(site, host, source, f"{flag}|with the {flag[2:]}")
+            assert not re.search(f"same (?!{flag})--|same {flag}(,| and) --", text), text
+    site.lab.security = right
+    start(site, 3, spell("123"))
+    expect_voters(site, "123")
+
+
+def shared_name(site: Site) -> None:
+    """All hosts have one name. The first by address refuses the others, and gets no refusal itself yet."""
+    prepare(site)
+    # The others refuse in turn after half of this time, and so after its first line.
+    site.lab.timeout = 8
+    site.names.update(dict.fromkeys((1, 2, 3), "localhost"))
+    for host in 1, 2, 3:
+        start(site, host, spell("123"))
+    for host in 1, 2, 3:
+        log = wait_for(site, host, "log", 'the name "localhost" is in use')
+        assert "port 7790" not in log, log
+    site.names.update(dict.fromkeys((1, 2, 3), ""))
+    site.start(1, 2, 3)
+    expect_voters(site, "123")
+
+
+OTHERS = {1: "23", 2: "13", 3: "12"}
+only_others = partial(Row, OTHERS, 2, "a voter lists itself too", "123", ("123",), "all of them with")
+# Host 1 got the setting of a fourth host, or the others came to grow its cluster.
+sole_voter = partial(
+    Row, {1: "1", 2: "123", 3: "123"}, 2, "only voter is 10.0.0.1", offers=("123", "1"), founders=1
+)
+early_guest = partial(
+    Row, {2: "123", 3: "123", 4: "1"}, 4, "no member answers|no running member|does not vote", founders=2
+)
+ROWS = {
+    "only_others": only_others("123"),
+    "only_others_backwards": only_others("321", flags="--state-dir {}.state"),
+    "only_each_other": Row({1: "2", 2: "1"}, 1, "lists itself too", "12", ("12",), "all of them with", "12"),
+    "stray_voter": sole_voter("123", takes="by mistake, restart it with", pastes_on="1"),
+    "stray_voter_everywhere": sole_voter("123", takes="by mistake, restart it with", pastes_on="231"),
+    "sole_voter": sole_voter("1", takes="restart this member with", pastes_on="23"),
+    "sole_voter_everywhere": sole_voter("1", takes="restart this member with", pastes_on="123"),
+    "guest_of_sole_voter": Row(
+        {1: "1", 4: "189"}, 4, "only voter is 10.0.0.1", "1", ("1",), "this member with", "4", founders=1
+    ),
+    "voter_with_another_list": Row(
+        {1: "123", 2: "123", 3: "389"},
+        1,
+        "10.0.0.3:7790 has other seeds",
+        "123",
+        ("123",),
+        "at 10.0.0.3:7790 with",
+        "3",
+        founders=2,
+        sources=("status",),
+    ),
+    "typo_before_any_cluster": Row(
+        {1: "123", 3: "139"}, 1, "each voter lists all voters, itself too", "123", then={3: "123", 2: "123"}
+    ),
+    "guest_of_absent_host": early_guest("123", then={1: "123"}),
+    "guest_adds_running_member": early_guest("123", then={4: "12", 1: "123"}),
+    "guest_of_waiting_voter": Row(
+        {1: "123", 4: "1"}, 4, "no working cluster that this member", "123", then={2: "123", 3: "123"}
+    ),
+}
+CASES: dict[str, Callable[[Site], None]] = {
+    **{name: partial(paste, row) for name, row in ROWS.items()},
+    "other_cluster": partial(other_setting, "--cluster"),
+    "other_transport": partial(other_setting, "--transport"),
+    "shared_name": shared_name,
+}
