@@ -203,14 +203,9 @@ impl Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OtherSeeds { address, seeds, is_working: true } => write!(
-                f,
-                "{address} is in a second cluster with this name and other seeds ({seeds}), so jobs may run twice"
-            ),
-            Self::OtherSeeds { address, seeds, .. } => write!(
-                f,
-                "{address} has other seeds ({seeds}), so it can't join and may run a second cluster"
-            ),
+            Self::OtherSeeds { address, seeds, is_working } => {
+                write_other_seeds(f, *address, seeds, *is_working)
+            }
             Self::SharedSeedName(shared) => shared.fmt(f),
             Self::SharedSeat { seed, others } => write_shared_seat(f, seed, others),
             Self::StuckHandover { role, owner, to, waited } => {
@@ -272,6 +267,22 @@ impl fmt::Display for Warning {
                 write!(f, "{one:?} and {other:?} look alike but are two roles, so one job may run twice")
             }
         }
+    }
+}
+
+fn write_other_seeds(
+    f: &mut fmt::Formatter<'_>,
+    at: SocketAddr,
+    seeds: &SeedList,
+    is_working: bool,
+) -> fmt::Result {
+    if is_working {
+        write!(
+            f,
+            "{at} is in a second cluster with this name and other seeds ({seeds}), so jobs may run twice"
+        )
+    } else {
+        write!(f, "{at} has other seeds ({seeds}), so it can't join and may run a second cluster")
     }
 }
 

@@ -362,8 +362,9 @@ impl Joining {
         if self.deadline.is_some_and(|deadline| now >= deadline) {
             return self.fail(now);
         }
-        if let Some(configured) = self.joiner.seeds.give_up_learned_list(now) {
-            self.adopt(now, &configured);
+        if self.joiner.seeds.give_up_learned_list(now) {
+            // The seed indexes of earlier frames refer to the old list.
+            self.sent = SentFrames::default();
         }
         if let Some(newer) = self.joiner.seeds.newer_list(now, &self.joiner.timing)
             && stored_seeds::may_adopt(&self.joiner.me, self.joiner.seeds.list(), &newer)

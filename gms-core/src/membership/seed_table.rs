@@ -134,12 +134,15 @@ impl SeedTable {
         if !list.has_names_of(&self.list) {
             self.renumber(now);
             self.callers.clear();
+            self.distant_cluster_at = None;
         }
         let mut known = std::mem::take(&mut self.seeds);
         known.append(&mut self.outsiders);
         for seed in &mut known {
             // That cluster may be the one whose list we are taking over.
-            if seed.second_cluster.take_if(|second| second.list.is_near(list)).is_some() {
+            let is_ours = seed.second_cluster.take_if(|second| second.list.is_near(list)).is_some();
+            let is_declared_lost = list.is_recovered() && list.seat(&seed.name).is_none();
+            if is_ours || is_declared_lost {
                 seed.is_rival = false;
             }
         }
@@ -276,8 +279,7 @@ impl SeedTable {
             return;
         }
         let is_distant = is_ours && !is_near;
-        let is_caller = seat_of(info.asked) >= self.outsider_numbers().end;
-        let is_rival = is_distant && if is_caller { self.gives_way_to(info) } else { info.is_working() };
+        let is_rival = is_distant && self.is_rival(info);
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         // Another replica may have this address by now, and it inherits nothing.
@@ -302,6 +304,19 @@ impl SeedTable {
             (true, false) => SeedAnswer::OtherSeeds(info.seeds.as_join()),
             (true, true) => answer_of(info),
         };
+    }
+
+    /// Whether the sender of a response with a distant list is a rival.
+    fn is_rival(&self, info: &ClusterInfo) -> bool {
+        let row = seat_of(info.asked);
+        if row < self.seeds.len() {
+            info.is_working()
+        } else if self.outsider_numbers().contains(&row) {
+            // With a near `--join`, the outsider is just a retired seed, whose host may have any use now.
+            info.is_working() && self.has_distant_join()
+        } else {
+            self.gives_way_to(info)
+        }
     }
 
     /// Whether this process could be in one cluster with the responder, as far as the lists go.

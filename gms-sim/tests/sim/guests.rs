@@ -86,6 +86,8 @@ fn a_learned_list_founds_nothing() {
 fn a_stray_seed_gets_no_guests() {
     let mut world = begin(Scenario { lists: [(3, vec![0, 1, 2])].into(), ..plain(0, 4, 3) });
     world.each([1, 3], |host| Fault::Crash { host });
+    // Otherwise it would give way to them.
+    world.cut(1, [0, 2]);
     start(&mut world, 1, &[1]);
     world.cut(3, [0, 2]);
     start(&mut world, 3, &[0, 1, 2]);

@@ -11,7 +11,7 @@
 use stateright::{Model, Property};
 
 use super::plant;
-use super::report::{dead_end, holds};
+use super::report::{breaks, dead_end, holds};
 use crate::membership::seed_table::{SeedTable, discovery_request};
 use crate::planted::Planted;
 use crate::seeds::quorum;
@@ -214,8 +214,10 @@ impl World {
         for other in each(me.list | me.join).filter(|other| *other != host) {
             self.ask(&mut table, other);
         }
-        if table.give_up_learned_list(at(1)).is_some() {
-            *self.on_mut(host) = Process::new(me.join);
+        if table.give_up_learned_list(at(1)) {
+            let is_rival = |other: &u8| *other != host && self.works(self.on(*other));
+            let rivals = each(me.list).filter(is_rival).map(|other| 1 << other).sum();
+            *self.on_mut(host) = Process { rivals, ..Process::new(me.join) };
         }
     }
 
@@ -317,9 +319,17 @@ fn stuck(name: &str, setting: &Setting) -> Option<Vec<Step>> {
 //= docs/protocol.md#st-22
 fn a_rollout_makes_no_second_cluster() {
     let restarts = if super::is_full() { 5 } else { 2 };
-    for joins in [ONE_VOTER, ONE_WORKER, OWN_ADDRESS, VOTER_AND_WORKER] {
+    for joins in [ONE_VOTER, ONE_WORKER, VOTER_AND_WORKER] {
         holds(&format!("joins {joins:?}"), setting(joins, restarts));
     }
+    holds("joins, own addresses", setting(OWN_ADDRESS, 2));
+}
+
+/// Once no voter has the right list, a lost majority leaves no cluster that could find the hosts.
+#[test]
+#[ignore = "takes long: it searches many states"]
+fn giving_way_needs_a_cluster() {
+    breaks("joins, all list only themselves", setting(OWN_ADDRESS, 5), ONE_ACTS);
 }
 
 #[test]
@@ -335,7 +345,6 @@ fn a_finished_rollout_leaves_a_cluster() {
 #[cfg(feature = "planted")]
 #[ignore = "takes long: it searches many states"]
 fn faults_planted_in_the_rules_for_joins_are_found() {
-    use super::report::breaks;
     let with = |planted, joins| Setting { planted, ..setting(joins, 5) };
     for joins in [ONE_VOTER, ONE_WORKER] {
         breaks("joins, CallersAreIgnored", with(&[Planted::CallersAreIgnored], joins), ONE_ACTS);

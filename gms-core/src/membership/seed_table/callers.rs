@@ -105,8 +105,14 @@ impl SeedTable {
         RivalCallers(self.callers.iter().filter(|seed| seed.is_rival).cloned().collect())
     }
 
+    /// Returns the rivals of any kind that `list` does not name.
+    pub(super) fn rivals_outside(&self, list: &SeedList) -> RivalCallers {
+        let rivals = self.polled().filter(|seed| seed.is_rival && list.seat(&seed.name).is_none());
+        RivalCallers(rivals.cloned().collect())
+    }
+
     pub(crate) fn resume_callers(&mut self, callers: RivalCallers) {
         self.callers = callers.0;
-        self.callers.truncate(SEATS_POLLED_MAX - self.outsider_numbers().end);
+        self.callers.truncate(CALLERS_MAX.min(SEATS_POLLED_MAX - self.outsider_numbers().end));
     }
 }

@@ -64,8 +64,11 @@ impl SeedTable {
         }
         planted!(EveryEntryMustBelong => return false);
         planted!(SoleVotersGetGuests => return true);
+        if info.seeds.len() == 1 {
+            return false;
+        }
         let first_seen = *self.distant_cluster_at.get_or_insert(now);
-        info.seeds.len() > 1 && now.since(first_seen) >= OTHERS_WAIT
+        now.since(first_seen) >= OTHERS_WAIT
     }
 
     /// Whether this entry of `--join` speaks for joining the responder's cluster.
@@ -99,24 +102,29 @@ impl SeedTable {
         }
     }
 
-    /// Ends a guest's role if its learned list can have no cluster any more, and `--join` offers
-    /// another way. Returns the list to go on with.
+    /// Returns to `--join` if a learned list can have no cluster any more, and `--join` offers another
+    /// way. Returns whether it did.
     ///
     /// If all voters have become guests, none of them would ever bootstrap again.
     //= docs/protocol.md#st-21
-    pub(crate) fn give_up_learned_list(&mut self, now: Timestamp) -> Option<SeedList> {
-        planted!(GuestsKeepDeadLists => return None);
-        if !self.has_learned() {
-            return None;
+    pub(crate) fn give_up_learned_list(&mut self, now: Timestamp) -> bool {
+        planted!(GuestsKeepDeadLists => return false);
+        if !self.withholds_seat {
+            return false;
         }
         let usable = self.seeds.iter().filter(|seed| !self.is_withheld(now, seed)).count();
         let has_other_way = self.has_rival() || self.is_in_own_join();
         if quorum::is_majority(usable, self.list.len()) || !has_other_way {
-            return None;
+            return false;
         }
+        let Some(configured) = self.configured.clone() else { return false };
+        // A former voter may run a cluster of its own by now. Founding must not add another.
+        let rivals = self.rivals_outside(&configured);
         self.guest = None;
         self.withholds_seat = false;
-        self.configured.clone()
+        self.adopt(now, &configured);
+        self.resume_callers(rivals);
+        true
     }
 
     /// Whether the process at this seed of a learned list is known not to use its seat. One that is
