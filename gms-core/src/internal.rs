@@ -30,6 +30,7 @@ pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
+pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};
 pub use crate::serving::{Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, service_key};
 pub use crate::wire::words::{Mistake, RUNS_AS};

@@ -10,6 +10,7 @@
 mod answers;
 pub(crate) mod join;
 pub(crate) mod label;
+pub(crate) mod malformed;
 pub(crate) mod personal;
 pub(crate) mod quorum;
 
@@ -60,7 +61,7 @@ impl SeedName {
             return Err(error("has no valid host name"));
         }
         let name = Self(format!("{host}:{port}"));
-        if name.0.len() > SEED_BYTES_MAX { Err(error("is longer than 96 bytes")) } else { Ok(name) }
+        if name.0.len() > SEED_BYTES_MAX { Err(error(malformed::TOO_LONG)) } else { Ok(name) }
     }
 
     /// Returns the name for a socket address, or `None` if its IP is unspecified or its port is 0.
@@ -133,7 +134,7 @@ pub struct SeedsTag([u8; 4]);
 #[non_exhaustive]
 pub enum SeedError {
     /// One seed is malformed.
-    #[error("seed {seed:?} {why}: write HOST:PORT, IP:PORT or [IPV6]:PORT")]
+    #[error("seed {seed:?} {why}: {}", malformed::cure_of_malformed(why, "write HOST:PORT, IP:PORT or [IPV6]:PORT"))]
     Malformed {
         /// The rejected seed, as given.
         seed: String,

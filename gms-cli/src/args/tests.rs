@@ -167,6 +167,19 @@ fn bad_values_are_refused_with_what_to_write_instead() {
 }
 
 #[test]
+fn a_long_name_is_refused_with_the_limit() {
+    let longest = "x".repeat(91);
+    for prefix in ["", "any:", "other,"] {
+        assert!(Cli::try_parse_from(["gms", "run", "--join", &format!("{prefix}{longest}")]).is_ok());
+        let text = refusal(&["gms", "run", "--join", &format!("{prefix}{longest}x")]);
+        assert!(text.contains("is too long (at most 96 bytes with its port, so 91 before :7790)"), "{text}");
+        assert!(text.contains("use a shorter name") && !text.contains("HOST:PORT,"), "{text}");
+    }
+    let of_library = gms_core::seeds::SeedName::parse(&format!("{longest}x")).unwrap_err().to_string();
+    assert!(of_library.ends_with("91 before :7790): use a shorter name, or an IP address"), "{of_library}");
+}
+
+#[test]
 fn seeds_may_be_repeated_and_separated_by_commas() {
     let mut cli =
         Cli::try_parse_from(["gms", "run", "--join", "a:1,b:2", "--join", "C", "--tag", "k=v=w"]).unwrap();

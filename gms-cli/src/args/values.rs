@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{Join, VOTERS_MAX, parse_join};
+use gms_core::internal::{Join, VOTERS_MAX, cure_of_malformed, parse_join};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
@@ -198,7 +198,7 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     match SeedName::parse(text) {
         Ok(name) => Ok(name.to_string()),
         Err(SeedError::Malformed { why, .. }) => {
-            Err(format!("{why}: write HOST:PORT, such as 10.0.0.1:7790"))
+            Err(format!("{why}: {}", cure_of_malformed(why, "write HOST:PORT, such as 10.0.0.1:7790")))
         }
         Err(error) => Err(error.to_string()),
     }
@@ -353,7 +353,7 @@ pub(super) fn join(text: &str) -> Result<String, String> {
         Ok(Join::Any(hosts)) => Ok(format!("any:{}", hosts[0])),
         Err(SeedError::NoHost) => Err("names no host: write any:HOST, without a space".into()),
         Err(SeedError::Malformed { why, .. }) if item.starts_with("any:") => {
-            Err(format!("{why}: write any:HOST or any:HOST:PORT"))
+            Err(format!("{why}: {}", cure_of_malformed(why, "write any:HOST or any:HOST:PORT")))
         }
         _ => match item.split_once([':', '+']) {
             // Other tools write `dns+HOST` or `dns:HOST`. But `dns:7790` is a host named dns.
