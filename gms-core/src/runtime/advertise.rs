@@ -141,7 +141,7 @@ pub(super) fn choose_again(
     bound: Endpoint,
     current: SocketAddr,
     seeds: &[SocketAddr],
-    has_joined: bool,
+    is_settled: bool,
 ) -> Option<Endpoint> {
     let usable = (!is_lost(current)).then(|| current.ip());
     let listed = listed_ips(bound.addr, seeds);
@@ -149,8 +149,8 @@ pub(super) fn choose_again(
         return None;
     }
     let routed = better_ip(bound.addr.ip(), usable, seeds, &lasting_route_to);
-    // A member that has joined keeps a working address, even if its host gains that of a seed.
-    let may_move = routed.is_some() || usable.is_none() || !has_joined;
+    // A member that has joined others keeps a working address, even if its host gains that of a seed.
+    let may_move = routed.is_some() || usable.is_none() || !is_settled;
     let ip = if may_move { listed.first().copied().or(routed)? } else { routed? };
     Some(fill(bound, |_| ip)).filter(|endpoint| endpoint.addr != current)
 }

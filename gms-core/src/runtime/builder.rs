@@ -478,7 +478,9 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.follows_routes = follows_routes;
-        driver.set_guessed(guess.is_some());
+        if guess.is_none() {
+            driver.make_home();
+        }
         (driver.network, driver.last_addresses) = (network, last_addresses);
         driver.priority.is_wanted = self.raises_seed_priority;
         let (configured, queue) = (hosts.is_empty().then_some(&configured), gms.parts().1);

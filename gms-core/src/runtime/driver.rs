@@ -345,7 +345,10 @@ impl Driver {
         let mut incoming = std::mem::take(&mut self.incoming);
         for arrival in incoming.drain(..) {
             match self.decode_input(now, arrival) {
-                Ok(input) => self.handle_input(now, input),
+                Ok(input) => {
+                    self.check_before_joining(now, &input);
+                    self.handle_input(now, input);
+                }
                 Err(error) => {
                     self.shared.counters.dropped.add_one(error.cause());
                     tracing::debug!(target: "gms::malformed", %error);

@@ -10,12 +10,13 @@
 //! 2. the source address of the host's route to the seeds;
 //! 3. for a sole voter without a route, a *guess*: the address of any working interface.
 //!
-//! If the network blocks the first, [`fallback`] tries the second.
+//! If the network blocks the first, [`fallback`] tries the second. [`moves`] decides when to change.
 //!
 //! A process gets a *seat* (a vote) if a seed's name resolves to it. So a member that moves to a seed's
 //! former address could take its vote. `engine/seat_guard.rs` decides whether it must wait for DNS.
 
 mod fallback;
+mod moves;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -23,7 +24,6 @@ use std::time::Duration;
 use crate::engine::seat_guard::wait_for_seed_name;
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
-use crate::member::Endpoint;
 use crate::runtime::advertise;
 use crate::runtime::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
@@ -51,10 +51,15 @@ pub(super) struct Addresses {
     is_urgent: bool,
     /// Since when the member has had its address.
     since: Timestamp,
-    /// Since when the host has lacked it.
-    lost_since: Option<Timestamp>,
-    /// Whether the address is a [guess](advertise::guess) that no route or peer has confirmed.
-    is_guessed: bool,
+    /// Since when it has had a reason to leave that address.
+    outdated_since: Option<Timestamp>,
+    /// The last address at which it had peers, or else the first that a route named. A
+    /// [guess](advertise::guess) is neither. This outlives a move.
+    home: Option<SocketAddr>,
+    /// The coordinator of the last working cluster that has answered. This outlives a move.
+    coordinator: Option<SocketAddr>,
+    /// Whether such an answer has caused a check since the last periodic one.
+    is_checked: bool,
     /// Whether the member prefers its listed address or its route's. This outlives a move.
     choice: Choice,
     /// The test of whether the network admits packets from the current address.
@@ -73,8 +78,10 @@ impl Addresses {
             next_check: now + CHECK_INTERVAL,
             is_urgent: true,
             since: now,
-            lost_since: None,
-            is_guessed: false,
+            outdated_since: None,
+            home: None,
+            coordinator: None,
+            is_checked: false,
             choice: Choice::Listed,
             fallback: Fallback::default(),
             source: None,
@@ -105,11 +112,8 @@ impl Driver {
         }
         self.addresses.next_check = now + CHECK_INTERVAL;
         self.follow_fallback(now);
-        if let Some(endpoint) = self.replace_guess().or_else(|| self.better_endpoint(now)) {
-            let is_guessed = self.guess() == Some(endpoint);
-            self.move_to(now, endpoint);
-            self.set_guessed(is_guessed);
-        }
+        self.addresses.is_checked = false;
+        self.check_address(now);
         self.use_last_addresses(now);
         self.watch_seat(now);
         self.warnings.set_second_clusters(&self.engine.node().second_clusters());
@@ -126,37 +130,6 @@ impl Driver {
         if (is_out || was_out) && self.update_source() {
             self.transport.reconnect();
         }
-    }
-
-    pub(in crate::runtime) const fn set_guessed(&mut self, is_guessed: bool) {
-        self.addresses.is_guessed = is_guessed;
-    }
-
-    /// Returns an address for a member that is alone, and has had no route since its start.
-    fn guess(&self) -> Option<Endpoint> {
-        // A member that has lost a real address waits for it. Its host may have only a bridge left.
-        let may_guess = self.addresses.is_guessed || self.engine.setup().endpoint.addr.ip().is_loopback();
-        if !may_guess || self.network.is_some() || self.engine.node().view()?.len() > 1 {
-            return None;
-        }
-        // Count the entries of `--join`. With several, this member is not the only voter.
-        let names = if self.engine.makes_own_list() { 0 } else { self.engine.node().seeds().len() };
-        let names = self.engine.setup().replica.as_ref().map_or(names, |it| it.hosts.len());
-        advertise::guess(self.transport.endpoint(), names, &self.seed_addresses()?)
-    }
-
-    /// Returns the address that a new route names in place of a guess. At boot, a container bridge
-    /// may be up before the real network.
-    fn replace_guess(&mut self) -> Option<Endpoint> {
-        // A peer that has joined proves that the guess works.
-        self.addresses.is_guessed &= self.engine.node().view()?.len() == 1;
-        if !self.addresses.is_guessed || self.engine.is_leaving() {
-            return None;
-        }
-        let routed = advertise::choose(self.transport.endpoint(), None, &self.seed_addresses()?);
-        // Loopback means that there is still no route.
-        self.addresses.is_guessed = routed.addr.ip().is_loopback();
-        (!self.addresses.is_guessed && routed != self.engine.setup().endpoint).then_some(routed)
     }
 
     /// Asks who else answers at the name in `--seat`, to warn if two processes claim that vote.
@@ -217,119 +190,16 @@ impl Driver {
         true
     }
 
-    /// Lets the member retry a join that was rejected while its address was outdated. It does so by
-    /// changing the reason to `LetGo`, which means that the member gave up by its own choice.
-    ///
-    /// For example, hosts that start before their network all advertise loopback. One may ask
-    /// another to join before the periodic check has corrected their addresses.
-    pub(super) fn retry_if_moved(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
-        let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
-        // This iteration's check ran before the rejection was reported, and may have changed the
-        // address.
-        if is_refused && self.engine.has_moved() {
-            return StopReason::LetGo;
-        }
-        if is_refused && let Some(endpoint) = self.better_endpoint(now) {
-            self.move_to(now, endpoint);
-            return StopReason::LetGo;
-        }
-        reason
-    }
-
-    /// Changes an outdated address before the member settles into a new seat with it.
-    fn check_new_seat(&mut self, now: Timestamp) {
-        if self.engine.has_new_seat()
-            && self.follows_routes
-            && advertise::is_lost(self.me.endpoint.addr)
-            && let Some(endpoint) = self.endpoint_by_routes()
-        {
-            self.move_to(now, endpoint);
-        }
-        // The address may change for another reason before the next timeout.
-        self.engine.note_seat();
-    }
-
     /// Whether the member reaches a majority.
     pub(super) fn is_in_contact(&self) -> bool {
         matches!(self.engine.node().state(), State::Member | State::Resting)
-    }
-
-    /// Returns the address to switch to, if the current one no longer works and there is another.
-    fn better_endpoint(&mut self, now: Timestamp) -> Option<Endpoint> {
-        let lost_since = self.addresses.lost_since.take();
-        let setup = self.engine.setup();
-        // Contact shows that the address works, unless the member is a majority by itself.
-        let is_own_majority =
-            self.engine.node().view().is_some_and(|view| view.is_majority(|id| *id == self.me.id));
-        if !self.follows_routes || self.engine.is_leaving() || self.is_in_contact() && !is_own_majority {
-            return None;
-        }
-        let current = setup.endpoint.addr;
-        if let Some(view) = self.engine.node().view() {
-            // A member with a view moves only if its host has lost the address. Otherwise `?` returns.
-            self.addresses.lost_since = advertise::is_lost(current).then(|| lost_since.unwrap_or(now));
-            let lost_for = now.since(self.addresses.lost_since?);
-            // Don't give up a working cluster because the interface is down briefly.
-            if is_own_majority && lost_for < view.timing().member_timeout * 3 / 5 {
-                return None;
-            }
-        }
-        self.endpoint_by_routes().or_else(|| self.guess())
-    }
-
-    fn endpoint_by_routes(&self) -> Option<Endpoint> {
-        let current = self.engine.setup().endpoint.addr;
-        let (bound, mut seeds) = (self.transport.endpoint(), self.seed_addresses()?);
-        if self.addresses.choice == Choice::Routed {
-            // Hide this host's listed address, which would win over the route's.
-            seeds.retain(|seed| !advertise::is_local(*seed));
-        }
-        let Some(network) = &self.network else {
-            return advertise::choose_again(bound, current, &seeds, self.engine.has_joined());
-        };
-        let endpoints = advertise::on_network(bound, network, &seeds).ok()?;
-        // A change forces a rejoin, so a member that has joined keeps an address while it lasts.
-        let is_kept = self.engine.has_joined() && endpoints.iter().any(|it| it.addr == current);
-        Some(endpoints[0]).filter(|best| !is_kept && best.addr != current)
-    }
-
-    /// Returns the seeds' addresses, from whose routes the member picks its own address. Returns
-    /// `None` if the member must keep its current address.
-    fn seed_addresses(&self) -> Option<Vec<SocketAddr>> {
-        let names = self.engine.node().seeds().names();
-        if self.engine.makes_own_list() {
-            // No seeds are configured or stored, so after a move the member would list only its new
-            // address. If the cluster has gained other seeds, that would start a second cluster.
-            let is_only_seed = names.iter().all(|name| name.address() == Some(self.me.endpoint.addr));
-            return is_only_seed.then(Vec::new);
-        }
-        let listed = self.listed_sample();
-        let addresses_of = |name: &SeedName| match self.resolver.all_of(name) {
-            // A replica's seat is no host name. The addresses of `--join any:` stand in for it.
-            _ if name.is_personal() && !listed.is_empty() => Vec::new(),
-            all if all.is_empty() => self.last_addresses.iter().filter_map(|last| last.of(name)).collect(),
-            all => all,
-        };
-        let known: Vec<SocketAddr> =
-            names.iter().flat_map(addresses_of).chain(listed.iter().copied()).collect();
-        (!known.is_empty()).then_some(known)
-    }
-
-    /// Switches to `endpoint`, which ends the incarnation. To its peers, that looks like a lost
-    /// host.
-    fn move_to(&mut self, now: Timestamp, endpoint: Endpoint) {
-        self.handle_input(now, Input::AddressChanged(endpoint));
-        self.resolver.set_advertised(endpoint.addr);
-        self.addresses = Addresses { choice: self.addresses.choice, ..Addresses::new(now) };
-        self.update_source();
-        self.transport.reconnect();
     }
 
     /// Returns the names to resolve again: all while out of contact, and otherwise those of missing
     /// seeds.
     fn names_to_refresh(&self, now: Timestamp) -> Vec<SeedName> {
         let names = self.engine.node().seeds().names();
-        let is_lost = self.addresses.lost_since.is_some() && !self.me.endpoint.addr.ip().is_loopback();
+        let is_lost = self.addresses.outdated_since.is_some() && !self.me.endpoint.addr.ip().is_loopback();
         let view = if self.is_in_contact() && !is_lost { self.engine.node().view() } else { None };
         let Some(view) = view else {
             return names.to_vec();
