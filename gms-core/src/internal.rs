@@ -28,6 +28,8 @@ pub use crate::roster::Shown;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
+pub use crate::runtime::host_name::HostName;
+#[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
@@ -112,6 +114,12 @@ pub fn lift_row(epoch: u64) -> RoleChange {
 /// Returns the records of `view` that may differ in `other`, without comparing all of them.
 pub fn records_apart_from<'a>(view: &'a View, other: &'a View) -> impl Iterator<Item = &'a Member> {
     view.records_apart_from(other)
+}
+
+/// Has a member advertise the address of a host name, and follow it. Set no other address to advertise.
+#[cfg(feature = "runtime")]
+pub fn advertise_name(builder: crate::Builder, name: HostName) -> crate::Builder {
+    builder.advertise_name(name)
 }
 
 /// Returns a member's worst delays of the last day.

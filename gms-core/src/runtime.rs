@@ -37,6 +37,7 @@ mod errors;
 mod events;
 mod followers;
 mod handle;
+pub(crate) mod host_name;
 mod interfaces;
 mod kill_timer;
 mod lease;

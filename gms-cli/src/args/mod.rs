@@ -50,7 +50,7 @@ pub(crate) use seeds::{BootstrapArgs, RecoverArgs, SeedsArgs, SeedsCommand, SetS
 pub(crate) use simulate::{FaultArgs, SimulateArgs, WorldArgs};
 pub(crate) use status::{HistoryArgs, StatusArgs, TopArgs, WaitArgs, WhyArgs};
 pub(crate) use transport::{CertsArgs, CertsCommand, TransportName};
-pub(crate) use values::{BindAddr, HttpAddr, Moment, Place};
+pub(crate) use values::{Advertised, BindAddr, HttpAddr, Moment, Place};
 pub(crate) use versions::{VersionsArgs, VersionsCommand};
 
 use crate::exit::Failure;

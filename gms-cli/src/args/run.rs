@@ -11,11 +11,11 @@ use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as 
 use clap::{Arg, Args, ValueEnum};
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::internal::{Join, members_only_name, parse_join};
-use gms_core::{Advertise, Reunite};
+use gms_core::Reunite;
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};
-use super::values::{self, BindAddr, HttpAddr, OrOff, Place};
+use super::values::{self, Advertised, HttpAddr, OrOff, Place};
 
 const SHORT_END: &str = "\
 Example:
@@ -86,7 +86,7 @@ pub(crate) struct RunArgs {
     /// is `[::]:7790`, which serves IPv4 too. In place of the IP address you can name an interface or a subnet,
     /// such as `eth1`, `eth1:7946` or `10.0.0.0/24`.
     #[arg(long, env = "GMS_BIND", value_name = "IP:PORT", value_parser = values::bind)]
-    pub(crate) bind: Option<Place<BindAddr>>,
+    pub(crate) bind: Option<Place>,
     /// File with the key of the cluster (`gms keygen` makes one)
     ///
     /// Only members with this key can join, and nobody else can read or change what they send. If the file holds several keys, one on
@@ -108,8 +108,8 @@ pub(crate) struct RunArgs {
     /// Address that other members use to reach this one
     ///
     /// By default, a seed uses its address in `--join`, and any other member that of its route to the seeds. In
-    /// place of the IP address you can name an interface or a subnet, such as `eth1` or `10.0.0.0/24`. Unless you
-    /// name an IP address, the member follows when its address changes.
+    /// place of the IP address you can name a host, an interface or a subnet, such as `web1.example.org`, `eth1` or
+    /// `10.0.0.0/24`. Unless you name an IP address, the member follows when its address changes.
     #[arg(
         long,
         env = "GMS_ADVERTISE",
@@ -118,7 +118,7 @@ pub(crate) struct RunArgs {
         hide_short_help = true,
         help_heading = "Joining and leaving"
     )]
-    pub(crate) advertise: Option<Place<Advertise>>,
+    pub(crate) advertise: Option<Advertised>,
     /// Network protocol
     ///
     /// All members of a cluster must use the same.

@@ -156,6 +156,8 @@ fn bad_values_are_refused_with_what_to_write_instead() {
         (["gms", "run", "--bind", "7790"], "IP:PORT"),
         (["gms", "run", "--tag", "zone"], "KEY=VALUE"),
         (["gms", "run", "--advertise", "0.0.0.0"], "IP or IP:PORT"),
+        (["gms", "run", "--advertise", "10.0.0.256"], "a host name, an interface"),
+        (["gms", "run", "--advertise", &"x".repeat(92)], "is too long"),
         (["gms", "run", "--http", "localhost"], "127.0.0.1:7780, or off"),
         (["gms", "run", "--transport", "tcp"], "udp, quic"),
         (["gms", "run", "--heartbeat-recipients", "some"], "auto, all, or"),

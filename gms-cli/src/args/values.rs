@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{Join, VOTERS_MAX, cure_of_malformed, parse_join};
+use gms_core::internal::{HostName, Join, VOTERS_MAX, cure_of_malformed, parse_join};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
@@ -204,18 +204,34 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     }
 }
 
-/// An address, or the network on which this host has it.
+/// The value of `--bind`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Place<T> {
+pub(crate) enum Place {
     /// This address.
-    At(T),
+    At(BindAddr),
     /// This host's address on an interface or a subnet.
     On(Network),
 }
 
-impl<T> Place<T> {
-    pub(crate) const fn network(&self) -> Option<&Network> {
-        if let Self::On(network) = self { Some(network) } else { None }
+/// The value of `--advertise`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Advertised {
+    /// This address.
+    At(Advertise),
+    /// This host's address on an interface or a subnet. A short host name parses as this too.
+    On(Network),
+    /// The address of a host name.
+    Named(HostName),
+}
+
+impl Advertised {
+    /// Returns the host name that this stands for on this host. An interface of that name wins.
+    pub(crate) fn host_name(&self) -> Option<HostName> {
+        match self {
+            Self::At(_) => None,
+            Self::On(network) => HostName::in_place_of(network),
+            Self::Named(name) => Some(name.clone()),
+        }
     }
 }
 
@@ -233,7 +249,7 @@ pub(crate) struct BindAddr {
 }
 
 /// Parses `IP`, `IP:PORT`, an interface or a subnet.
-pub(crate) fn bind(text: &str) -> Result<Place<BindAddr>, String> {
+pub(crate) fn bind(text: &str) -> Result<Place, String> {
     if let Some(ip) = ip(text) {
         return Ok(Place::At(BindAddr { addr: SocketAddr::new(ip, DEFAULT_PORT), has_port: false }));
     }
@@ -243,17 +259,25 @@ pub(crate) fn bind(text: &str) -> Result<Place<BindAddr>, String> {
     })
 }
 
-/// Parses `IP`, `IP:PORT`, an interface or a subnet, where other members reach this one.
-pub(crate) fn advertise(text: &str) -> Result<Place<Advertise>, String> {
+/// Parses `IP`, `IP:PORT`, a host name, an interface or a subnet, where other members reach this one.
+pub(crate) fn advertise(text: &str) -> Result<Advertised, String> {
+    const SYNTAX: &str = "write IP or IP:PORT, a host name, an interface or a subnet, such as 10.0.0.1, web1.example.org, eth1 or 10.0.0.0/24";
     let parsed = if let Some(ip) = ip(text) {
         Some(Advertise { ip, port: None })
     } else {
         text.parse::<SocketAddr>().ok().map(|addr| Advertise { ip: addr.ip(), port: Some(addr.port()) })
     };
-    let address = parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0));
-    let network = text.parse::<Network>().ok().filter(|network| network.port() != Some(0));
-    address.map(Place::At).or_else(|| network.map(Place::On)).ok_or_else(|| {
-        String::from("not an address that others can send to: write IP or IP:PORT, an interface or a subnet, such as 10.0.0.1, eth1 or 10.0.0.0/24")
+    if let Some(address) = parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0)) {
+        return Ok(Advertised::At(address));
+    }
+    if let Some(network) = text.parse::<Network>().ok().filter(|network| network.port() != Some(0)) {
+        return Ok(Advertised::On(network));
+    }
+    HostName::parse(text).map(Advertised::Named).map_err(|error| match error {
+        SeedError::Malformed { why, .. } if cure_of_malformed(why, SYNTAX) != SYNTAX => {
+            format!("{why}: {}", cure_of_malformed(why, SYNTAX))
+        }
+        _ => format!("not an address that others can send to: {SYNTAX}"),
     })
 }
 

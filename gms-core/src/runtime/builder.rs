@@ -24,6 +24,7 @@ use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::host_name::{FollowedName, HostName};
 use crate::runtime::network::Network;
 use crate::runtime::resolve::{self, LocalAddresses, Resolver};
 use crate::runtime::state_dir::{self, StateDir};
@@ -62,6 +63,7 @@ pub struct Builder {
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
     network: Option<Network>,
+    host_name: Option<HostName>,
     prefers_ipv4: bool,
     raises_seed_priority: bool,
     event_capacity: usize,
@@ -91,6 +93,7 @@ impl Builder {
             token_file: None,
             advertise: None,
             network: None,
+            host_name: None,
             prefers_ipv4: false,
             raises_seed_priority: false,
             event_capacity: CAPACITY_DEFAULT,
@@ -317,6 +320,11 @@ impl Builder {
         self
     }
 
+    pub(crate) fn advertise_name(mut self, name: HostName) -> Self {
+        self.host_name = Some(name);
+        self
+    }
+
     /// Sets whether IPv4 wins for a seed whose name has both kinds of address. Defaults to `false`,
     /// which leaves the choice to the system.
     ///
@@ -448,20 +456,23 @@ impl Builder {
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
         let seeds: Vec<_> = seeds.iter().filter(|seed| !seed.is_personal()).chain(&hosts).cloned().collect();
         // On a wildcard address, the member advertises the interface that leads to the seeds.
-        let follows_routes = self.advertise.is_none() && bound.addr.ip().is_unspecified();
+        let may_move = self.host_name.is_some() || (self.advertise.is_none() && bound.addr.ip().is_unspecified());
         let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
         let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
         let mut found =
-            if follows_routes { resolve::resolve_once(&seeds, &lookup, last_of) } else { Vec::new() };
+            if may_move { resolve::resolve_once(&seeds, &lookup, last_of) } else { Vec::new() };
         if found.is_empty() && !hosts.is_empty() {
             found.extend(last_addresses.iter().flat_map(|last| last.other_voters()).map(|(_, addr)| addr));
         }
         let network = if self.advertise.is_none() { self.network } else { None };
-        let may_guess = follows_routes && network.is_none();
+        let may_guess = may_move && network.is_none() && self.host_name.is_none();
         let guess = if may_guess { advertise::guess(bound, seeds.len(), &found) } else { None };
-        setup.endpoint = match &network {
-            Some(network) => advertise::on_network(bound, network, &found)?[0],
-            None => guess.unwrap_or_else(|| advertise::choose(bound, self.advertise, &found)),
+        let named = self.host_name.map(|it| FollowedName::start(it, resolve::system_lookup(), bound, &found));
+        let (own_name, named_endpoint) = named.transpose()?.unzip();
+        setup.endpoint = match (named_endpoint, &network) {
+            (Some(endpoint), _) => endpoint,
+            (None, Some(network)) => advertise::on_network(bound, network, &found)?[0],
+            (None, None) => guess.unwrap_or_else(|| advertise::choose(bound, self.advertise, &found)),
         };
         let open = |path: PathBuf| {
             let name = path.display().to_string();
@@ -477,11 +488,13 @@ impl Builder {
         let resolver = Resolver::new(here, lookup);
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
-        driver.follows_routes = follows_routes;
+        driver.may_move = may_move;
+        driver.own_name = own_name;
         if guess.is_none() {
             driver.make_home();
         }
-        (driver.network, driver.last_addresses) = (network, last_addresses);
+        driver.network = network;
+        driver.last_addresses = last_addresses;
         driver.priority.is_wanted = self.raises_seed_priority;
         let (configured, queue) = (hosts.is_empty().then_some(&configured), gms.parts().1);
         driver.state_writer = state_dir.map(|dir| dir.start(configured, queue.clone())).transpose()?;

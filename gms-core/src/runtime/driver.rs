@@ -45,6 +45,7 @@ use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
+use crate::runtime::host_name::FollowedName;
 use crate::runtime::member_log::MemberLog;
 use crate::runtime::members::MemberList;
 use crate::runtime::network::Network;
@@ -109,8 +110,10 @@ pub(super) struct Driver {
     overheard: Overheard,
     questions: Questions,
     pub(super) priority: SeedPriority,
-    /// Whether the address was found from the routes, and changes with them.
-    pub(super) follows_routes: bool,
+    /// Whether the address was found from the routes or a name, and changes with them.
+    pub(super) may_move: bool,
+    /// The host name that gives the address. It takes the place of the routes.
+    pub(super) own_name: Option<FollowedName>,
     /// The interface or subnet that the address must be on. It takes the place of the routes.
     pub(super) network: Option<Network>,
     /// Where the seeds' names led last, if the member has a state directory.
@@ -200,7 +203,8 @@ impl Driver {
             overheard: Overheard::new(gms.cluster_name().into()),
             questions: Questions::default(),
             priority: SeedPriority::default(),
-            follows_routes: false,
+            may_move: false,
+            own_name: None,
             network: None,
             last_addresses: None,
             state_writer: None,

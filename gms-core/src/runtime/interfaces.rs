@@ -45,6 +45,17 @@ pub(super) fn host_addresses() -> io::Result<Vec<HostAddress>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Whether this host has that interface, even without an address. If the system does not tell, it may.
+#[cfg(unix)]
+pub(super) fn has_interface(name: &str) -> bool {
+    nix::ifaddrs::getifaddrs().map_or(true, |mut all| all.any(|it| it.interface_name == name))
+}
+
+#[cfg(not(unix))]
+pub(super) fn has_interface(_name: &str) -> bool {
+    true
+}
+
 /// The source address that the system would use towards `target`.
 pub(super) fn route_to(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr =

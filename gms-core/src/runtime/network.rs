@@ -60,12 +60,21 @@ pub enum NetworkError {
     /// The system did not list its interfaces.
     #[error("can't list this host's interfaces ({0}): allow netlink sockets, or name an IP address")]
     System(String),
+    /// The host name to advertise leads to no address that peers can use.
+    #[doc(hidden)]
+    #[error("{0}")]
+    HostName(String),
 }
 
 impl Network {
     /// The port, if the text has one.
     pub const fn port(&self) -> Option<u16> {
         self.port
+    }
+
+    /// The name of the interface, unless this is a subnet.
+    pub(super) fn interface(&self) -> Option<&str> {
+        if let Selector::Interface(name) = &self.selector { Some(name) } else { None }
     }
 
     /// Returns this host's address on the network. The port defaults to 7790.

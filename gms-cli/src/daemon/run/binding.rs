@@ -8,22 +8,25 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use gms_core::internal::HostName;
 use gms_core::seeds::DEFAULT_PORT;
 use gms_core::{Advertise, Network, NetworkError};
 
 use super::access;
-use crate::args::{HttpAddr, Place, RunArgs, TransportName};
+use crate::args::{Advertised, HttpAddr, Place, RunArgs, TransportName};
 use crate::exit::Failure;
 use crate::network;
 
 /// How long the start waits for names. Without an answer, the member serves both families.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it waits for the name in `--advertise`. The resolver asks the second name server after 5 s.
+const OWN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 /// A documentation address (RFC 5737), so only the default route leads there.
 const ANYWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
 /// Where the member listens.
 pub(super) async fn choose(args: &RunArgs) -> Result<SocketAddr, Failure> {
-    let advertised = advertised(args).await?;
+    let advertised = advertised(args, Ipv6Addr::UNSPECIFIED.into()).await?;
     let (ip, port) = match &args.bind {
         Some(Place::At(bind)) if bind.has_port => return Ok(network::supported(bind.addr)),
         Some(Place::At(bind)) => (bind.addr.ip(), None),
@@ -35,22 +38,40 @@ pub(super) async fn choose(args: &RunArgs) -> Result<SocketAddr, Failure> {
     Ok(network::supported(SocketAddr::new(ip, port.unwrap_or_else(|| default_port(args)))))
 }
 
-/// The address that `--advertise` stands for on this host.
-pub(super) async fn advertised(args: &RunArgs) -> Result<Option<Advertise>, Failure> {
-    let network = match &args.advertise {
-        Some(Place::On(network)) => network,
-        Some(Place::At(advertise)) => return Ok(Some(*advertise)),
-        None => return Ok(None),
+/// The address that `--advertise` stands for on this host, if the member listens on `bound`.
+pub(super) async fn advertised(args: &RunArgs, bound: IpAddr) -> Result<Option<Advertise>, Failure> {
+    let Some(advertised) = &args.advertise else { return Ok(None) };
+    let network = match (advertised, advertised.host_name()) {
+        (_, Some(name)) => return address_of(args, &name, bound).await.map(Some),
+        (Advertised::On(network), None) => network,
+        (Advertised::At(advertise), None) => return Ok(Some(*advertise)),
+        (Advertised::Named(_), None) => return Ok(None),
     };
     let addr = address_on("--advertise", network, &look_up_seeds(args).await.concat())?;
     Ok(Some(Advertise { ip: addr.ip(), port: network.port() }))
+}
+
+async fn address_of(args: &RunArgs, name: &HostName, bound: IpAddr) -> Result<Advertise, Failure> {
+    let (found, seeds) = tokio::join!(network::look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));
+    name.choose(&found, bound, &seeds.concat()).map_err(|error| {
+        // The user may have meant an interface.
+        let as_interface = match &args.advertise {
+            Some(Advertised::On(network)) if found.is_empty() => network.address(&[]).err(),
+            _ => None,
+        };
+        // This is no mistake of usage: DNS may learn the name later, and a restart then succeeds.
+        Failure::fault(match as_interface {
+            Some(missing) => format!("--advertise: {missing}; as a host name, {error}"),
+            None => format!("--advertise {error}"),
+        })
+    })
 }
 
 fn address_on(flag: &str, network: &Network, seeds: &[SocketAddr]) -> Result<SocketAddr, Failure> {
     network.address(seeds).map_err(|error| {
         // A short host name looks like the name of an interface.
         let is_name = matches!(error, NetworkError::NoAddress { .. }) && !network.to_string().contains('/');
-        let hint = if is_name { "; host names don't work here" } else { "" };
+        let hint = if is_name && flag == "--bind" { "; host names don't work here" } else { "" };
         // This is no mistake of usage: the interface may come up later, and a restart then succeeds.
         Failure::fault(format!("{flag}: {error}{hint}"))
     })
@@ -61,7 +82,9 @@ fn address_on(flag: &str, network: &Network, seeds: &[SocketAddr]) -> Result<Soc
 pub(crate) async fn check_addresses(args: &RunArgs) -> Result<(), Failure> {
     let bind = choose(args).await?;
     check_local("--bind", bind)?;
-    if let Some(network) = args.advertise.as_ref().and_then(Place::network) {
+    if let Some(name) = args.advertise.as_ref().and_then(Advertised::host_name) {
+        address_of(args, &name, bind.ip()).await?;
+    } else if let Some(Advertised::On(network)) = &args.advertise {
         let is_ipv4 = bind.ip().to_canonical().is_ipv4();
         let family = if is_ipv4 { ANYWHERE } else { Ipv6Addr::UNSPECIFIED.into() };
         let best = address_on("--advertise", network, &[SocketAddr::new(family, DEFAULT_PORT)])?;

@@ -7,7 +7,7 @@ use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
 use super::{access, health, operators};
-use crate::args::{Place, ProfileName, RunArgs, TransportName};
+use crate::args::{Advertised, ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence, no_thread};
 
@@ -97,10 +97,11 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
             "--durable-schedules needs --state-dir: name a directory on a disk that outlasts a reboot",
         ));
     }
-    match &args.advertise {
-        Some(Place::At(addr)) => builder = builder.advertise(*addr),
-        Some(Place::On(network)) => builder = builder.advertise_on(network.clone()),
-        None => {}
+    match (&args.advertise, args.advertise.as_ref().and_then(Advertised::host_name)) {
+        (_, Some(name)) => builder = gms_core::internal::advertise_name(builder, name),
+        (Some(Advertised::At(addr)), None) => builder = builder.advertise(*addr),
+        (Some(Advertised::On(network)), None) => builder = builder.advertise_on(network.clone()),
+        (Some(Advertised::Named(_)) | None, None) => {}
     }
     for (key, value) in &args.member.tag {
         builder = builder.tag(key.clone(), value.clone());

@@ -4,7 +4,7 @@
 //! that is out of contact rechecks its routes and resolves the seeds' names. An incarnation (one
 //! member id) is tied to its address, so after a change the member rejoins under a new id.
 //!
-//! Unless the settings name an address or a network, the member takes the first of these:
+//! Unless the settings name an address, a host or a network, the member takes the first of these:
 //!
 //! 1. an address of this host that is listed as a seed;
 //! 2. the source address of the host's route to the seeds;
@@ -112,6 +112,7 @@ impl Driver {
         }
         self.addresses.next_check = now + CHECK_INTERVAL;
         self.follow_fallback(now);
+        self.refresh_own_name();
         self.addresses.is_checked = false;
         self.check_address(now);
         self.use_last_addresses(now);

@@ -189,7 +189,7 @@ impl Driver {
         };
         if listed.len() > SEEDS_MAX {
             let own = self.engine.setup().endpoint.addr;
-            let here = if self.follows_routes { host_addresses().unwrap_or_default() } else { Vec::new() };
+            let here = if self.may_move { host_addresses().unwrap_or_default() } else { Vec::new() };
             listed.sort_by_cached_key(|addr| {
                 let leads_here = addr.port() == bound.port() && here.iter().any(|it| it.ip == addr.ip());
                 (*addr != own, !leads_here, !advertise::speaks(bound.ip(), addr.ip()))

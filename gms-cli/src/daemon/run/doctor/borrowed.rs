@@ -18,7 +18,7 @@ use super::listener::trusted_address;
 use super::member::client;
 use super::{access, binding, settings};
 use crate::args::settings::{is_packaged, usual_file};
-use crate::args::{BindAddr, HttpAddr, Place, RunArgs, TransportName};
+use crate::args::{Advertised, BindAddr, HttpAddr, Place, RunArgs, TransportName};
 use crate::network;
 
 /// Why the network can't be checked, and what to do.
@@ -77,7 +77,7 @@ pub(super) async fn borrow(args: &RunArgs) -> Result<RunArgs, Skipped> {
     if addr.port() == 0 {
         addr.set_port(advertised.port());
     }
-    args.advertise = Some(Place::At(advertised.into()));
+    args.advertise = Some(Advertised::At(advertised.into()));
     // A member without --bind prefers IPv4, so leave the flag out where that gives the same address.
     if binding::choose(&args).await.ok() != Some(addr) || access::is_open(&args) {
         args.bind = Some(Place::At(BindAddr { addr, has_port: true }));

@@ -28,7 +28,8 @@ pub(super) struct Here<'a> {
 impl<'a> Here<'a> {
     /// Chooses the addresses as a member does that has `found` its seeds' addresses.
     pub(super) async fn new(args: &'a RunArgs, found: &[Option<Vec<SocketAddr>>]) -> Result<Self, Failure> {
-        let (bind, advertise) = tokio::try_join!(binding::choose(args), binding::advertised(args))?;
+        let bind = binding::choose(args).await?;
+        let advertise = binding::advertised(args, bind.ip()).await?;
         let seeds = found.iter().flatten().cloned();
         let (advertised, source) = choose_address(bind, advertise, seeds, args.bind.is_none());
         Ok(Self { args, bind, advertised, source })

@@ -14,7 +14,7 @@ use super::ask::{Question, ask};
 use super::here::Here;
 use super::seeds::Seed;
 use super::{Finding, Grade};
-use crate::args::Place;
+use crate::args::Advertised;
 use crate::exit::Failure;
 
 const ABOUT: &str = "source";
@@ -37,7 +37,8 @@ pub(super) async fn look(
     }
     *here = routed;
     // An address that --advertise or --join spells out stays advertised.
-    let is_fixed = matches!(here.args.advertise, Some(Place::At(_)))
+    let is_fixed = matches!(here.args.advertise, Some(Advertised::At(_)))
+        || here.args.advertise.as_ref().and_then(Advertised::host_name).is_some()
         || seeds.iter().any(|seed| seed.name.parse() == Ok(here.advertised));
     if !is_fixed {
         here.advertised.set_ip(sources.routed());

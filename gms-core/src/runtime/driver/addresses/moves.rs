@@ -7,6 +7,8 @@
 //!   network, while the right one was down. So it follows the routes too.
 //! - A member with peers moves only if it has lost its address.
 //!
+//! A host name in `--advertise` takes the place of the routes.
+//!
 //! A route to the seeds says where the peers are, but a default route is only a hint. So that moves a
 //! working member only from a guess, or back to its *home*, where its peers last knew it.
 
@@ -52,7 +54,7 @@ impl Driver {
         let may_join = self.engine.node().view().is_none_or(|view| view.cluster() != membership.cluster);
         let coordinator = canonical(membership.endpoint.addr);
         let is_ours = info.cluster_name == self.engine.setup().config.cluster_name;
-        if !self.follows_routes || !may_join || !is_ours || coordinator.ip().is_loopback() {
+        if !self.may_move || !may_join || !is_ours || coordinator.ip().is_loopback() {
             return;
         }
         let is_news = self.addresses.coordinator.replace(coordinator) != Some(coordinator);
@@ -84,7 +86,7 @@ impl Driver {
     /// Changes an outdated address before the member settles into a new seat with it.
     pub(super) fn check_new_seat(&mut self, now: Timestamp) {
         if self.engine.has_new_seat()
-            && self.follows_routes
+            && self.may_move
             && self.has_lost_address()
             && let Some(endpoint) = self.endpoint_by_routes()
         {
@@ -103,14 +105,31 @@ impl Driver {
     }
 
     fn has_lost_address(&self) -> bool {
-        advertise::is_lost(self.engine.setup().endpoint.addr)
+        let current = self.engine.setup().endpoint.addr;
+        let Some(name) = &self.own_name else { return advertise::is_lost(current) };
+        // A change in DNS alone does not stop a member that works with its peers.
+        let still_works = || self.is_in_contact() && advertise::is_local(current);
+        name.has_left(current.ip()) && !still_works()
+    }
+
+    /// Resolves the member's own name again, and warns if that has left it without an address to move to.
+    pub(super) fn refresh_own_name(&mut self) {
+        let current = self.engine.setup().endpoint.addr;
+        let is_in_contact = self.is_in_contact();
+        let Some(name) = &mut self.own_name else { return };
+        name.refresh(!is_in_contact);
+        if name.has_left(current.ip())
+            && let Err(error) = name.endpoint(self.transport.endpoint(), &[])
+        {
+            self.addresses.warn(format!("this member keeps its address {current}, because --advertise {error}"));
+        }
     }
 
     /// Returns the address to switch to, if the time for that has come.
     //= docs/protocol.md#wr-11
     fn better_endpoint(&mut self, now: Timestamp) -> Option<Endpoint> {
         let outdated_since = self.addresses.outdated_since.take().unwrap_or(now);
-        if !self.follows_routes || self.engine.is_leaving() {
+        if !self.may_move || self.engine.is_leaving() {
             return None;
         }
         let Some(view) = self.engine.node().view() else { return self.endpoint_by_routes() };
@@ -154,7 +173,7 @@ impl Driver {
 
     /// Whether the settings leave the address to the routes alone.
     const fn chooses_freely(&self) -> bool {
-        self.network.is_none()
+        self.network.is_none() && self.own_name.is_none()
     }
 
     /// Returns the member's home, if it is elsewhere and a start would choose it now. After a guess,
@@ -176,6 +195,14 @@ impl Driver {
     fn endpoint_by_routes(&self) -> Option<Endpoint> {
         let current = self.engine.setup().endpoint.addr;
         let bound = self.transport.endpoint();
+        if let Some(name) = &self.own_name {
+            if !name.has_left(current.ip()) {
+                return None;
+            }
+            // The name decides even while no seed resolves. But a list of the member's own may pin it.
+            let seeds = self.route_targets().or_else(|| (!self.engine.makes_own_list()).then(Vec::new))?;
+            return name.endpoint(bound, &seeds).ok();
+        }
         let seeds = self.route_targets()?;
         // A change forces a rejoin, so a member that has joined others keeps an address while it lasts.
         let is_settled = self.engine.has_joined() && !self.is_alone();

@@ -1,0 +1,188 @@
+//! Finds the address to advertise from a host name, and keeps it current.
+//!
+//! The name may lead to an address that this host lacks, as behind NAT. So the member can't check the
+//! answer, but it refuses two that are common mistakes: loopback, which Debian gives a host's own name,
+//! and a pool of other hosts.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+use crate::member::Endpoint;
+use crate::runtime::advertise::{self, Advertise};
+use crate::runtime::interfaces::{has_interface, route_to};
+use crate::runtime::lifetimes::Lifetimes;
+use crate::runtime::network::{Network, NetworkError};
+use crate::runtime::resolve::{LocalAddresses, Lookup, Resolver};
+use crate::seeds::{SeedError, SeedName};
+
+/// A host name in `--advertise`, with an optional port.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HostName {
+    name: SeedName,
+    /// Without a port, the member advertises that of its transport.
+    has_port: bool,
+}
+
+impl HostName {
+    /// Parses `HOST` or `HOST:PORT`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name is malformed or too long.
+    pub fn parse(text: &str) -> Result<Self, SeedError> {
+        let name = SeedName::parse(text)?;
+        // The system's resolver takes `7790`, `10.1` and `0x7f` for IP addresses.
+        let last_label = name.host_and_port().0.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+        let is_number = last_label.bytes().all(|it| it.is_ascii_digit()) || last_label.starts_with("0x");
+        if is_number || name.address().is_some() {
+            return Err(SeedError::Malformed { seed: text.into(), why: "has no valid host name" });
+        }
+        Ok(Self { name, has_port: text.contains(':') })
+    }
+
+    /// Reads the name of an interface as a host name, if this host has no such interface.
+    pub fn in_place_of(network: &Network) -> Option<Self> {
+        if has_interface(network.interface()?) { None } else { Self::parse(&network.to_string()).ok() }
+    }
+
+    /// Returns the name with a port, for a lookup.
+    pub fn as_str(&self) -> &str {
+        self.name.as_str()
+    }
+
+    /// Picks one of the addresses that a lookup has `found`, for a socket on `bound`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if none suits.
+    //= docs/protocol.md#wr-23
+    pub fn choose(
+        &self,
+        found: &[SocketAddr],
+        bound: IpAddr,
+        seeds: &[SocketAddr],
+    ) -> Result<Advertise, NetworkError> {
+        let mistake = |why: &str| NetworkError::HostName(format!("{self} {why}"));
+        let Some(first) = found.first().map(SocketAddr::ip) else {
+            return Err(mistake("does not resolve: add it to DNS or /etc/hosts, or name an IP address"));
+        };
+        let mut usable: Vec<SocketAddr> = found.iter().copied().filter(|it| self.suits(it.ip())).collect();
+        if usable.is_empty() {
+            return Err(mistake(&format!(
+                "resolves only to {first}, which other hosts can't reach: correct /etc/hosts or DNS, or name an IP \
+                 address or an interface"
+            )));
+        }
+        usable.retain(|it| advertise::speaks(bound, it.ip()));
+        let sources: Vec<IpAddr> = seeds.iter().copied().filter_map(route_to).collect();
+        let lifetimes = Lifetimes::read();
+        // The last key keeps the choice the same in whichever order DNS answers.
+        usable.sort_by_cached_key(|addr| {
+            let ip = addr.ip();
+            let has_family = seeds.iter().any(|it| !it.ip().is_loopback() && it.is_ipv4() == ip.is_ipv4());
+            let is_listed = seeds.iter().any(|it| it.ip() == ip);
+            let is_second_best = (!is_listed, !sources.contains(&ip), lifetimes.is_short_lived(ip));
+            (ip != bound, !has_family, ip.is_ipv6(), !advertise::is_local(*addr), is_second_best, ip)
+        });
+        let Some(&best) = usable.first() else {
+            return Err(mistake(&format!("has no address in the IP family of {bound}: use --bind [::]")));
+        };
+        let other = usable.iter().find(|it| **it != best && it.is_ipv4() == best.is_ipv4());
+        if let Some(other) = other.filter(|_| !advertise::is_local(best)) {
+            let both = format!("{} and {}", best.ip(), other.ip());
+            return Err(mistake(&format!("leads to several hosts, such as {both}: name only this one")));
+        }
+        Ok(Advertise { ip: best.ip(), port: self.has_port.then(|| self.name.host_and_port().1) })
+    }
+
+    fn suits(&self, ip: IpAddr) -> bool {
+        let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        // `localhost` asks for a cluster on one host.
+        let is_stray_loopback = ip.is_loopback() && !self.name.is_loopback();
+        !(ip.is_unspecified() || ip.is_multicast() || is_link_local || is_stray_loopback)
+    }
+}
+
+impl fmt::Display for HostName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name.host_and_port().0)
+    }
+}
+
+/// A member's own name, which a thread keeps resolving.
+#[derive(Debug)]
+pub(super) struct FollowedName {
+    host: HostName,
+    resolver: Resolver,
+}
+
+impl FollowedName {
+    /// Resolves the name, and returns the endpoint that it gives a transport on `bound`. Blocks meanwhile.
+    pub(super) fn start(
+        host: HostName,
+        lookup: Lookup,
+        bound: Endpoint,
+        seeds: &[SocketAddr],
+    ) -> Result<(Self, Endpoint), NetworkError> {
+        let (name, port) = host.name.host_and_port();
+        let found = lookup(name, port).unwrap_or_default();
+        let endpoint = advertise::choose(bound, Some(host.choose(&found, bound.addr.ip(), seeds)?), &[]);
+        let local = LocalAddresses { bound: bound.addr, advertised: endpoint.addr, seat: None };
+        Ok((Self { host, resolver: Resolver::new(local, lookup) }, endpoint))
+    }
+
+    /// Takes in the newest answer. If it `is_urgent`, asks for the next one at once.
+    pub(super) fn refresh(&mut self, is_urgent: bool) {
+        if let Err(error) = self.resolver.follow(std::slice::from_ref(&self.host.name)) {
+            tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
+        }
+        self.resolver.addresses();
+        if is_urgent {
+            self.resolver.refresh_all();
+        }
+    }
+
+    /// Whether the name has stopped leading to `ip`. A failed lookup does not show that.
+    pub(super) fn has_left(&self, ip: IpAddr) -> bool {
+        let found = self.resolver.all_of(&self.host.name);
+        !found.is_empty() && found.iter().all(|it| it.ip() != ip)
+    }
+
+    /// Returns the endpoint to which the name leads now, or why it gives none.
+    pub(super) fn endpoint(&self, bound: Endpoint, seeds: &[SocketAddr]) -> Result<Endpoint, NetworkError> {
+        let chosen = self.host.choose(&self.resolver.all_of(&self.host.name), bound.addr.ip(), seeds)?;
+        Ok(advertise::choose(bound, Some(chosen), &[]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistyped_address_is_no_host_name() {
+        for text in ["web1.example.org", "web1.example.org.:7946", "3f2a1b", "localhost"] {
+            assert!(HostName::parse(text).is_ok(), "{text}");
+        }
+        for text in ["", "7790", "10.1", "10.0.0.256", "10.0.0.1", "0x7f", "web:0", "web:", "a b", "10.0.0.0/33"] {
+            assert!(HostName::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    //= docs/protocol.md#wr-23
+    fn a_name_gives_one_reachable_address() {
+        let chosen = |name: &str, found: &[&str], bound: &str| {
+            let found: Vec<_> = found.iter().map(|ip| SocketAddr::new(ip.parse().unwrap(), 7790)).collect();
+            match HostName::parse(name).unwrap().choose(&found, bound.parse().unwrap(), &[]) {
+                Ok(Advertise { ip, port }) => format!("{ip} {port:?}"),
+                Err(error) => error.to_string(),
+            }
+        };
+        assert_eq!(chosen("web", &["127.0.1.1"], "::").split(',').next(), Some("web resolves only to 127.0.1.1"));
+        assert_eq!(chosen("localhost:9", &["::1", "127.0.0.1"], "::"), "127.0.0.1 Some(9)");
+        assert_eq!(chosen("localhost", &["127.0.0.1", "127.0.0.2"], "127.0.0.2"), "127.0.0.2 None");
+        assert!(chosen("localhost", &["::1"], "0.0.0.0").contains("no address in the IP family of 0.0.0.0"));
+        assert!(chosen("web", &[], "::").starts_with("web does not resolve"));
+    }
+}
