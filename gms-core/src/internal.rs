@@ -6,7 +6,7 @@
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::hints::{
-    LEAVE_LOOPBACK, align, misfit, on_loopback, open_port, silence, waiting, wrong_address,
+    AdvertiseHint, LEAVE_LOOPBACK, align, misfit, on_loopback, open_port, silence, waiting, wrong_address,
 };
 pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;
@@ -21,6 +21,8 @@ pub use crate::membership::replicas::report::{
 pub use crate::membership::replicas::reunion::obstacle::Obstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
+#[cfg(feature = "runtime")]
+pub use crate::membership::seed_table::replies::Reply;
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
@@ -29,6 +31,8 @@ pub use crate::roster::Shown;
 pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::host_name::HostName;
+#[cfg(feature = "runtime")]
+pub use crate::runtime::outsider::Outsider;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};

@@ -17,6 +17,8 @@ mod joining;
 mod outgoing;
 mod peer_report;
 pub(crate) mod replica;
+#[cfg(feature = "runtime")]
+mod replies;
 mod roles;
 mod roster;
 

@@ -48,6 +48,7 @@ mod measures;
 mod member_log;
 mod members;
 mod network;
+pub(crate) mod outsider;
 mod overheard;
 mod priority;
 mod questions;

@@ -134,7 +134,10 @@ pub struct SeedsTag([u8; 4]);
 #[non_exhaustive]
 pub enum SeedError {
     /// One seed is malformed.
-    #[error("seed {seed:?} {why}: {}", malformed::cure_of_malformed(why, "write HOST:PORT, IP:PORT or [IPV6]:PORT"))]
+    #[error(
+        "seed {seed:?} {why}: {}",
+        malformed::cure_of_malformed(why, "write HOST:PORT, IP:PORT or [IPV6]:PORT")
+    )]
     Malformed {
         /// The rejected seed, as given.
         seed: String,

@@ -147,6 +147,10 @@ impl Recorder {
                     refusal.iter_mut().for_each(|why| why.push_str(&format!("; {blocked}")));
                     *advice = blocked;
                 }
+                if let Some(hint) = gms_core::internal::peer_report(&self.gms).advertise_hint {
+                    *advice = hint.advice_or(advice);
+                    refusal.iter_mut().for_each(|why| *why = hint.advice_or(why));
+                }
             }
             EventKind::MemberSuspected { note, .. } => note.clone_from(&stamped.note),
             EventKind::Paused { vitals, .. }

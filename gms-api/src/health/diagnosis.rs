@@ -8,6 +8,7 @@
 //! a problem by its code and by the names in [`Warning::about`], and never reads a sentence. A
 //! problem that no rule takes is its own cause, so grouping hides nothing.
 
+mod advertised;
 mod hosts;
 mod jobs;
 mod joining;
@@ -87,6 +88,7 @@ impl Health {
         majority::lost(facts, &mut grouping);
         joining::not_joined(facts, &mut grouping);
         joining::founded_on_loopback(facts, &mut grouping);
+        advertised::wrong_address(facts, &mut grouping);
         hosts::held(facts, &mut grouping);
         hosts::removed(facts, &mut grouping);
         hosts::vacant(facts, &mut grouping);

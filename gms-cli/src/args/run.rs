@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, Args, ValueEnum};
+use gms_core::Reunite;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::internal::{Join, members_only_name, parse_join};
-use gms_core::Reunite;
 
 use super::job::MemberHealthArgs;
 use super::transport::{QuicArgs, TransportName};

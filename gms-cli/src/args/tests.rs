@@ -175,7 +175,7 @@ fn a_long_name_is_refused_with_the_limit() {
         assert!(Cli::try_parse_from(["gms", "run", "--join", &format!("{prefix}{longest}")]).is_ok());
         let text = refusal(&["gms", "run", "--join", &format!("{prefix}{longest}x")]);
         assert!(text.contains("is too long (at most 96 bytes with its port, so 91 before :7790)"), "{text}");
-        assert!(text.contains("use a shorter name") && !text.contains("HOST:PORT,"), "{text}");
+        assert!(text.contains("use a shorter name") && !text.contains("write "), "{text}");
     }
     let of_library = gms_core::seeds::SeedName::parse(&format!("{longest}x")).unwrap_err().to_string();
     assert!(of_library.ends_with("91 before :7790): use a shorter name, or an IP address"), "{of_library}");

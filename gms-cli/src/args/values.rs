@@ -267,7 +267,9 @@ pub(crate) fn advertise(text: &str) -> Result<Advertised, String> {
     } else {
         text.parse::<SocketAddr>().ok().map(|addr| Advertise { ip: addr.ip(), port: Some(addr.port()) })
     };
-    if let Some(address) = parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0)) {
+    if let Some(address) =
+        parsed.filter(|a| !a.ip.is_unspecified() && !a.ip.is_multicast() && a.port != Some(0))
+    {
         return Ok(Advertised::At(address));
     }
     if let Some(network) = text.parse::<Network>().ok().filter(|network| network.port() != Some(0)) {

@@ -22,6 +22,40 @@ const FIRST_EPHEMERAL_PORT: u16 = 32768;
 pub const LEAVE_LOOPBACK: &str =
     "restart it without that address in --bind or --advertise; if neither has it, bring its network up";
 
+/// A sign that a member advertises another address than the one at which it is reached.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AdvertiseHint {
+    /// The address in `--join` that the member should advertise.
+    pub listed: SocketAddr,
+    /// The evidence, as a sentence.
+    pub what: String,
+    /// The `--advertise` to use, and where.
+    pub next: String,
+    /// Whether an answer has come from `listed`. If not, the usual advice still applies too.
+    pub is_proven: bool,
+}
+
+impl AdvertiseHint {
+    /// Returns the step, before the `usual` one if that still applies.
+    pub fn next_or(&self, usual: &str) -> String {
+        if self.is_proven { self.next.clone() } else { format!("{}; otherwise {usual}", self.next) }
+    }
+
+    /// Returns the evidence as part of a sentence.
+    pub fn clause(&self) -> String {
+        let mut what = self.what.trim_end_matches('.').to_owned();
+        if let Some(first) = what.get_mut(..1) {
+            first.make_ascii_lowercase();
+        }
+        what
+    }
+
+    /// Returns the evidence and the step in one line.
+    pub fn advice_or(&self, usual: &str) -> String {
+        format!("{}: {}", self.clause(), self.next_or(usual))
+    }
+}
+
 /// Says that the member `me` has a loopback address.
 pub fn on_loopback(me: &str, own: SocketAddr) -> String {
     format!("{me} uses the address {}, which other hosts can't reach.", own.ip())

@@ -12,6 +12,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
+use super::hints::AdvertiseHint;
 use super::lists::JoinHint;
 use super::{QuorumReport, SeedAnswer};
 
@@ -54,6 +55,8 @@ pub struct PeerReport {
     pub departed: Vec<String>,
     /// Why it is in no cluster, if the seeds' answers alone don't say so.
     pub join_hint: Option<JoinHint>,
+    /// The advertised address that seems to keep it from them.
+    pub advertise_hint: Option<AdvertiseHint>,
 }
 
 /// A member's lifecycle state.

@@ -15,6 +15,8 @@ mod callers;
 mod configured;
 mod guest;
 mod polling;
+#[cfg(feature = "runtime")]
+pub(crate) mod replies;
 mod seed;
 
 use std::net::SocketAddr;

@@ -21,6 +21,7 @@ impl Node {
             lossy: lossy.map(|it| facts.view.name_of(&it.id())).collect(),
             departed: member.departed_voters(),
             join_hint: None,
+            advertise_hint: None,
         }
     }
 }

@@ -456,11 +456,11 @@ impl Builder {
         let seeds = setup.stored_seeds.as_ref().unwrap_or(&configured).names();
         let seeds: Vec<_> = seeds.iter().filter(|seed| !seed.is_personal()).chain(&hosts).cloned().collect();
         // On a wildcard address, the member advertises the interface that leads to the seeds.
-        let may_move = self.host_name.is_some() || (self.advertise.is_none() && bound.addr.ip().is_unspecified());
+        let may_move =
+            self.host_name.is_some() || (self.advertise.is_none() && bound.addr.ip().is_unspecified());
         let last_addresses = state_dir.as_ref().map(|dir| dir.last_addresses.clone());
         let last_of = |name: &SeedName| last_addresses.as_ref()?.of(name);
-        let mut found =
-            if may_move { resolve::resolve_once(&seeds, &lookup, last_of) } else { Vec::new() };
+        let mut found = if may_move { resolve::resolve_once(&seeds, &lookup, last_of) } else { Vec::new() };
         if found.is_empty() && !hosts.is_empty() {
             found.extend(last_addresses.iter().flat_map(|last| last.other_voters()).map(|(_, addr)| addr));
         }

@@ -351,6 +351,7 @@ impl Driver {
             match self.decode_input(now, arrival) {
                 Ok(input) => {
                     self.check_before_joining(now, &input);
+                    self.note_joiners_source(&input);
                     self.handle_input(now, input);
                 }
                 Err(error) => {
@@ -589,6 +590,7 @@ impl Driver {
                 if let (Destination::Address(to), None) = (to, self.engine.node().view()) {
                     self.overheard.handle_sent_frame(now, to, &frame.body);
                 }
+                self.log_joiners_source(&frame);
                 match to {
                     Destination::Address(to) if self.engine.needs_new_connection(token) => {
                         self.effects.send_frame_fresh(to, &frame, deadline)
@@ -702,6 +704,7 @@ impl Driver {
             }
             _ => {}
         }
+        self.update_hint_for(now, &event);
         self.log.handle_event(&event, &self.me, &self.shared);
         self.events.publish(event);
     }

@@ -164,7 +164,9 @@ mod tests {
         for text in ["web1.example.org", "web1.example.org.:7946", "3f2a1b", "localhost"] {
             assert!(HostName::parse(text).is_ok(), "{text}");
         }
-        for text in ["", "7790", "10.1", "10.0.0.256", "10.0.0.1", "0x7f", "web:0", "web:", "a b", "10.0.0.0/33"] {
+        for text in
+            ["", "7790", "10.1", "10.0.0.256", "10.0.0.1", "0x7f", "web:0", "web:", "a b", "10.0.0.0/33"]
+        {
             assert!(HostName::parse(text).is_err(), "{text}");
         }
     }
@@ -179,7 +181,10 @@ mod tests {
                 Err(error) => error.to_string(),
             }
         };
-        assert_eq!(chosen("web", &["127.0.1.1"], "::").split(',').next(), Some("web resolves only to 127.0.1.1"));
+        assert_eq!(
+            chosen("web", &["127.0.1.1"], "::").split(',').next(),
+            Some("web resolves only to 127.0.1.1")
+        );
         assert_eq!(chosen("localhost:9", &["::1", "127.0.0.1"], "::"), "127.0.0.1 Some(9)");
         assert_eq!(chosen("localhost", &["127.0.0.1", "127.0.0.2"], "127.0.0.2"), "127.0.0.2 None");
         assert!(chosen("localhost", &["::1"], "0.0.0.0").contains("no address in the IP family of 0.0.0.0"));

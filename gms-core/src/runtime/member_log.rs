@@ -85,6 +85,7 @@ impl MemberLog {
             },
         };
         if let Some(why) = why {
+            let why = shared.advertise_hint().map_or_else(|| why.clone(), |hint| hint.advice_or(&why));
             let line = hints::waiting(seeds, &why);
             tracing::warn!(target: "gms::event", member = me.name.as_str(), "{}", escape(&line));
         }

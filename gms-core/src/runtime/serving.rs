@@ -225,7 +225,11 @@ impl Gms {
     }
 
     pub(crate) fn peer_report(&self) -> PeerReport {
-        PeerReport::clone(&self.parts().0.peer_report.load())
+        let shared = self.parts().0;
+        PeerReport {
+            advertise_hint: shared.advertise_hint(),
+            ..PeerReport::clone(&shared.peer_report.load())
+        }
     }
 
     pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {

@@ -16,6 +16,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
 use crate::clock;
+use crate::event::hints::AdvertiseHint;
 use crate::event::status::PeerReport;
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
@@ -96,6 +97,7 @@ pub(super) struct Shared {
     pub(super) replica_report: ArcSwapOption<ReplicaReport>,
     /// Renewed with each request for the status, and before each event `Waiting`.
     pub(super) peer_report: ArcSwap<PeerReport>,
+    pub(super) advertise_hint: ArcSwapOption<AdvertiseHint>,
     pub(super) members_only: bool,
     /// Whether the application has called `set_health`.
     pub(super) sets_health: AtomicBool,
@@ -135,6 +137,7 @@ impl Shared {
             followers,
             replica_report: ArcSwapOption::empty(),
             peer_report: ArcSwap::default(),
+            advertise_hint: ArcSwapOption::empty(),
             members_only,
             sets_health: AtomicBool::new(false),
             last_current: ArcSwapOption::empty(),
@@ -144,6 +147,10 @@ impl Shared {
             subscriptions,
             transport,
         }
+    }
+
+    pub(super) fn advertise_hint(&self) -> Option<AdvertiseHint> {
+        self.advertise_hint.load().as_deref().cloned()
     }
 
     pub(super) fn publish(&self, new: Published) {

@@ -52,7 +52,8 @@ pub(super) async fn advertised(args: &RunArgs, bound: IpAddr) -> Result<Option<A
 }
 
 async fn address_of(args: &RunArgs, name: &HostName, bound: IpAddr) -> Result<Advertise, Failure> {
-    let (found, seeds) = tokio::join!(network::look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));
+    let (found, seeds) =
+        tokio::join!(network::look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));
     name.choose(&found, bound, &seeds.concat()).map_err(|error| {
         // The user may have meant an interface.
         let as_interface = match &args.advertise {

@@ -9,7 +9,7 @@ fn check_refuses_addresses_that_run_refuses() {
     let folder = Folder::new();
     let shared = free_addr();
     for (text, code, mistake) in [
-        (format!("{PORTS}advertise = '192.0.2.0/24'"), 1, "no address on 192.0.2.0/24"),
+        (format!("{PORTS}advertise = '203.0.113.0/24'"), 1, "no address on 203.0.113.0/24"),
         ("bind = 'node1:0'\nhttp = 'off'".into(), 1, "host names don't work here"),
         ("bind = '192.0.2.1:0'\nhttp = 'off'".into(), 1, "192.0.2.1"),
         ("bind = '127.0.0.1:0'\nhttp = '192.0.2.1:0'".into(), 1, "no address of this machine"),

@@ -16,12 +16,14 @@
 //! former address could take its vote. `engine/seat_guard.rs` decides whether it must wait for DNS.
 
 mod fallback;
+mod hint;
 mod moves;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::engine::seat_guard::wait_for_seed_name;
+use crate::event::hints::{LEAVE_LOOPBACK, on_loopback};
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
 use crate::runtime::advertise;
@@ -33,6 +35,7 @@ use crate::time::Timestamp;
 
 use super::Driver;
 use fallback::{Choice, Fallback};
+use hint::HintState;
 
 /// The time between two checks of routes and names. DNS lifetimes are whole seconds, too.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,14 +59,15 @@ pub(super) struct Addresses {
     /// The last address at which it had peers, or else the first that a route named. A
     /// [guess](advertise::guess) is neither. This outlives a move.
     home: Option<SocketAddr>,
-    /// The coordinator of the last working cluster that has answered. This outlives a move.
-    coordinator: Option<SocketAddr>,
+    /// Where the last working cluster that has answered admits joiners. This outlives a move.
+    entrance: Option<SocketAddr>,
     /// Whether such an answer has caused a check since the last periodic one.
     is_checked: bool,
     /// Whether the member prefers its listed address or its route's. This outlives a move.
     choice: Choice,
     /// The test of whether the network admits packets from the current address.
     fallback: Fallback,
+    hint: HintState,
     /// The address from which the transport sends, if the host has the member's address.
     source: Option<IpAddr>,
     /// Whether the member was out of contact at the last check.
@@ -80,10 +84,11 @@ impl Addresses {
             since: now,
             outdated_since: None,
             home: None,
-            coordinator: None,
+            entrance: None,
             is_checked: false,
             choice: Choice::Listed,
             fallback: Fallback::default(),
+            hint: HintState::default(),
             source: None,
             was_out: true,
             warning: String::new(),
@@ -115,6 +120,7 @@ impl Driver {
         self.refresh_own_name();
         self.addresses.is_checked = false;
         self.check_address(now);
+        self.update_hint(now);
         self.use_last_addresses(now);
         self.watch_seat(now);
         self.warnings.set_second_clusters(&self.engine.node().second_clusters());
@@ -125,6 +131,7 @@ impl Driver {
         if is_out {
             self.warn_of_other_family();
         }
+        self.warn_of_loopback();
         // The host may gain or lose a configured address, and the transport can send from it only while
         // it exists. Check once more after contact returns, because gaining it may have been the cause.
         let was_out = std::mem::replace(&mut self.addresses.was_out, is_out);
@@ -210,6 +217,21 @@ impl Driver {
         let vacant =
             names.iter().zip(view.voters_by_seat()).filter(|(_, voter)| looks_for_missing && voter.is_none());
         vacant.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// A voter may admit a member on its own host that is pinned to loopback, which other hosts can't reach.
+    fn warn_of_loopback(&mut self) {
+        let own = self.me.endpoint.addr;
+        let Some(view) = self.engine.node().view_in_place() else { return };
+        // A trial on one host may have a thousand members, but it has few voters.
+        let is_trial = || view.voters_by_seat().flatten().all(|it| it.endpoint.addr.ip().is_loopback());
+        if !own.ip().is_loopback() || is_trial() {
+            return;
+        }
+        let mut addresses = view.records().map(|it| it.endpoint.addr);
+        if addresses.any(|addr| !addr.ip().is_loopback() && !advertise::is_local(addr)) {
+            self.addresses.warn(format!("{} Next: {LEAVE_LOOPBACK}", on_loopback(&self.me.name, own)));
+        }
     }
 
     fn warn_of_other_family(&mut self) {

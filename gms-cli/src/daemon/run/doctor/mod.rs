@@ -3,6 +3,7 @@
 //! It takes the flags of `gms run`, and checks the settings, the network (`path`) and the host (`machine`).
 //! Each check yields a [`Finding`]. The command prints them all, and fails if any is a problem.
 
+mod advertised;
 mod ask;
 mod borrowed;
 mod cluster;

@@ -18,6 +18,7 @@ use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::Transport;
 use gms_core::view::View;
 
+use super::advertised::Answers;
 use super::ask::{Heard, Question, ask, ask_for_view, is_automatic};
 use super::here::Here;
 use super::inbound::{Inbound, let_in, unchecked};
@@ -54,7 +55,11 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     // The last answer is from the member's own port. Of the others, keep only those of the seeds.
     let heard_here = heard.pop().unwrap_or_default();
     heard.truncate(seed_addresses.len());
+    let answers = Answers { here, seeds: &seeds, heard: &heard, running: heard_here.info.as_ref() };
+    let detour = answers.test_coordinator(&question).await;
+    // The cluster's own list may have the wrong address too.
     if may_learn
+        && detour.is_none()
         && let Some(as_guest) = with_learned_seeds(args, &question, (&seeds, &heard), witness.as_ref()).await
     {
         let by_join = takeover::look(&*transport, &seed_addresses, &heard).await;
@@ -68,14 +73,8 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
 
     let mut findings = vec![here.port(bind_error, &heard_here)];
     findings.extend(source_finding);
-    findings.extend(if seeds.is_empty() {
-        vec![seeds::none(heard_here.info.as_ref())]
-    } else if question.is_from_replica() {
-        // With `--join any:`, the addresses are interchangeable replicas instead of fixed seeds.
-        replicas::judge(here, &question, &seeds, &heard, heard_here.info.as_ref(), view.as_ref())
-    } else {
-        seeds::judge(args, &question, &seeds, heard.clone())
-    });
+    let answers = Answers { here, seeds: &seeds, heard: &heard, running: heard_here.info.as_ref() };
+    findings.extend(judge_answers(&answers, &question, view.as_ref()));
     lists::add_step(&mut findings, here, &question, (&seeds, &heard)).await;
     findings.extend(match (&witness, &view) {
         (_, Some(view)) => cluster::judge(here, heard_here.info.as_ref(), &seeds, view)?,
@@ -88,7 +87,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
 
     // Stage 2. An earlier problem would fail its tests too, and they would blame the port. So in that
     // case, give them no seed and no cluster to test against.
-    let has_passed = findings.iter().all(|it| it.grade != Grade::Problem);
+    let has_passed = detour.is_none() && findings.iter().all(|it| it.grade != Grade::Problem);
     let asked = seeds.iter().filter(|seed| seed.address().is_some()).zip(&heard);
     let answering = asked.filter(|(_, heard)| has_passed && heard.info.is_some()).collect();
     let cluster = if has_passed { witness.as_ref().map(|(_, info)| info) } else { None };
@@ -100,6 +99,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
         findings.extend(port.test_free_port().await);
     }
     transport.close().await;
+    answers.correct(&mut findings, detour);
 
     findings.extend(check_rights(args, view.as_ref()).await);
     Ok(findings)
@@ -109,6 +109,18 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
 fn note_seats(seeds: &mut [Seed], view: Option<&View>, running: Option<&Running<'_>>) {
     for seed in seeds {
         seed.seat = view.and_then(|view| cluster::seat(seed, view, running));
+    }
+}
+
+fn judge_answers(answers: &Answers<'_>, question: &Question, view: Option<&View>) -> Vec<Finding> {
+    let Answers { here, seeds, heard, running } = *answers;
+    if seeds.is_empty() {
+        vec![seeds::none(running)]
+    } else if question.is_from_replica() {
+        // With `--join any:`, the addresses are interchangeable replicas instead of fixed seeds.
+        replicas::judge(here, question, seeds, heard, running, view)
+    } else {
+        seeds::judge(here.args, question, seeds, heard.to_vec())
     }
 }
 

@@ -16,8 +16,7 @@ use std::net::SocketAddr;
 
 use crate::event::StopReason;
 use crate::io::Input;
-use crate::member::{Endpoint, canonical};
-use crate::message::{ClusterInfo, DatagramBody, FrameBody};
+use crate::member::Endpoint;
 use crate::runtime::advertise;
 use crate::runtime::driver::Driver;
 use crate::seeds::SeedName;
@@ -46,18 +45,14 @@ impl Driver {
     }
 
     /// Checks the address if `input` shows a cluster to join. Call it before the engine sees that
-    /// input, because a coordinator admits any address that it can reach itself, even loopback.
+    /// input, because the member that admits joiners tests only its own path, which may be loopback.
     //= docs/protocol.md#wr-23
     pub(in crate::runtime::driver) fn check_before_joining(&mut self, now: Timestamp, input: &Input) {
-        let Some(info) = answer_in(input) else { return };
-        let Some(membership) = info.membership.as_ref().filter(|it| !it.isolated) else { return };
-        let may_join = self.engine.node().view().is_none_or(|view| view.cluster() != membership.cluster);
-        let coordinator = canonical(membership.endpoint.addr);
-        let is_ours = info.cluster_name == self.engine.setup().config.cluster_name;
-        if !self.may_move || !may_join || !is_ours || coordinator.ip().is_loopback() {
+        let Some(entrance) = self.engine.node().entrance_in(input) else { return };
+        if !self.may_move || entrance.ip().is_loopback() {
             return;
         }
-        let is_news = self.addresses.coordinator.replace(coordinator) != Some(coordinator);
+        let is_news = self.addresses.entrance.replace(entrance) != Some(entrance);
         if is_news || !self.addresses.is_checked {
             self.check_address(now);
             self.addresses.is_checked = true;
@@ -69,7 +64,11 @@ impl Driver {
     ///
     /// For example, hosts that start before their network all advertise loopback. One may ask
     /// another to join before the periodic check has corrected their addresses.
-    pub(in crate::runtime::driver) fn retry_if_moved(&mut self, now: Timestamp, reason: StopReason) -> StopReason {
+    pub(in crate::runtime::driver) fn retry_if_moved(
+        &mut self,
+        now: Timestamp,
+        reason: StopReason,
+    ) -> StopReason {
         let is_refused = matches!(&reason, StopReason::JoinFailed(failure) if failure.refusal.is_some());
         // This iteration's check ran before the rejection was reported, and may have changed the
         // address.
@@ -121,7 +120,8 @@ impl Driver {
         if name.has_left(current.ip())
             && let Err(error) = name.endpoint(self.transport.endpoint(), &[])
         {
-            self.addresses.warn(format!("this member keeps its address {current}, because --advertise {error}"));
+            self.addresses
+                .warn(format!("this member keeps its address {current}, because --advertise {error}"));
         }
     }
 
@@ -218,13 +218,13 @@ impl Driver {
     fn route_targets(&self) -> Option<Vec<SocketAddr>> {
         let mut seeds = self.seed_addresses()?;
         // A route to this host says nothing about the cluster's network, as with `--join localhost`.
-        if let Some(coordinator) = self.addresses.coordinator
+        if let Some(entrance) = self.addresses.entrance
             && !seeds.is_empty()
             && seeds.iter().all(|seed| seed.ip().is_loopback() || advertise::is_local(*seed))
         {
             // An entry with the member's own port may still be its listed address.
             seeds.retain(|seed| seed.port() == self.transport.endpoint().addr.port());
-            seeds.push(coordinator);
+            seeds.push(entrance);
         }
         if self.addresses.choice == Choice::Routed {
             // Hide this host's listed address, which would win over the route's.
@@ -260,27 +260,12 @@ impl Driver {
         let is_first_route = self.addresses.home.is_none() && self.guess() != Some(endpoint);
         self.handle_input(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
-        let Addresses { choice, home, coordinator, .. } = self.addresses;
-        self.addresses = Addresses { choice, home, coordinator, ..Addresses::new(now) };
+        let Addresses { choice, home, entrance, .. } = self.addresses;
+        self.addresses = Addresses { choice, home, entrance, ..Addresses::new(now) };
         if is_first_route {
             self.make_home();
         }
         self.update_source();
         self.transport.reconnect();
-    }
-}
-
-/// Returns what a process says of its cluster, if `input` is such an answer.
-fn answer_in(input: &Input) -> Option<&ClusterInfo> {
-    match input {
-        Input::Datagram { datagram, .. } => match &datagram.body {
-            DatagramBody::Coordinator(info) => Some(info),
-            _ => None,
-        },
-        Input::Frame { frame, .. } => match &frame.body {
-            FrameBody::Coordinator(info) => Some(info),
-            _ => None,
-        },
-        _ => None,
     }
 }
