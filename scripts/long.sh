@@ -196,6 +196,7 @@ advice() {
     is_root || { not_here "advice: all" "needs root" && return; }
     compile
     python_step 20m "advice: all" env AT_ONCE=10 deploy/tests/advice.py "$gms"
+    python_step 20m "advice: networks" env AT_ONCE=10 deploy/tests/networks.py "$gms"
     python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" deploy/tests/embedded.py "$gms"
 }
 

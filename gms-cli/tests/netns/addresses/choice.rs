@@ -94,6 +94,46 @@ fn a_late_gateway_corrects_a_guessed_address() {
     site.until_at(1, "10.214.79.1");
 }
 
+//= docs/protocol.md#wr-11
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn a_lone_member_moves_back() {
+    on_sites(1, [V4, V4], |mut site| {
+        let restore = "ip addr add 10.214.78.1/24 dev eth0; ip route add default via 10.214.78.254";
+        site.shell(1, restore);
+        site.shell(1, "ip addr add 10.214.79.1/24 dev eth0; ip route add default via 10.214.79.254 metric 9");
+        site.lead(1, &site.flags().replace("--join s1,s2,s3", "--alone"));
+        site.until_at(1, "10.214.78.1");
+        site.shell(1, "ip route delete default via 10.214.78.254; ip addr delete 10.214.78.1/24 dev eth0");
+        site.until_at(1, "10.214.79.1");
+        site.shell(1, restore);
+        site.until_at(1, "10.214.78.1");
+    });
+}
+
+//= docs/protocol.md#wr-11
+#[test]
+#[ignore = "needs root, ip and nft"]
+fn a_member_follows_its_advertised_name() {
+    on_sites(2, [V4, V6], |mut site| {
+        assign_all(&mut site);
+        // Without the name, the member would take its route's source.
+        site.add_address(2, 22, "eth0");
+        site.publish(&[1, 22]);
+        site.seeds = "s1".into();
+        site.shell(2, "echo 'advertise = \"s2\"' >named.toml");
+        site.lead(1, &site.flags());
+        site.lead(2, &format!("{} --config named.toml", site.flags()));
+        let named = std::net::SocketAddr::new(site.ip(22), 7790).to_string();
+        site.until("h2 is at its name", || {
+            site.view(1).is_some_and(|view| view.members.iter().any(|it| it.addr == named))
+        });
+        site.assign(&[(2, 12)]);
+        site.publish(&[1, 12]);
+        site.until_whole(&[1]);
+    });
+}
+
 #[test]
 #[ignore = "needs root, ip and nft"]
 fn a_seed_leaves_an_address_closed_to_callers() {
