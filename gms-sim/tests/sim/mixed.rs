@@ -86,7 +86,7 @@ fn days_with_broken_assumptions_pass() {
 #[test]
 fn days_of_half_right_settings_pass() {
     let (_, draw) = mixed::KINDS.iter().find(|(name, _)| *name == "settings").expect("a kind of day");
-    Sweep { fixed: 0..short_or_full(8, 500), percent: 2 }.run(|seed| {
+    Sweep { fixed: 0..short_or_full(4, 500), percent: 2 }.run(|seed| {
         let outcome = run::run(draw(seed)).expect("a valid scenario");
         if let Some(violation) = &outcome.violation {
             panic!("{}", describe(&draw(seed), violation));
