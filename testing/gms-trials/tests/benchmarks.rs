@@ -217,6 +217,18 @@ fn a_warning_comes_before_the_removal() {
 
 #[test]
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
+fn a_deaf_host_is_listed_for_a_part_of_the_time() {
+    if can_run("accuracy", &[]) {
+        let dir = Folder::new();
+        dir.run("accuracy --systems=local --gray=deaf --clusters=1 --for=2s --out .", 0);
+        let spell = &dir.json("accuracy-gray.json")[0]["outcome"]["Ok"][0];
+        let [listed, lasted] = ["listed", "lasted"].map(|field| spell[field].as_f64().unwrap());
+        assert!(0.0 < listed && listed < lasted / 2.0, "{spell}");
+    }
+}
+
+#[test]
+#[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn a_follower_hears_of_a_kill_soonest() {
     if can_run("reaction", &["serf"]) {
         let dir = Folder::new();

@@ -2,12 +2,13 @@
 //!
 //! A *trial* keeps a new cluster under one condition, such as packet loss, and counts the mistakes
 //! that healthy members make about each other. It then loses hosts under the same condition, and
-//! times the detection.
+//! times the detection. Other trials measure for how long a host that half works stays listed ([`gray`]).
 //!
 //! Mistakes are rare, so a zero needs many member-hours. The trials of a condition therefore run
 //! at once, each in its own network namespaces. A *place* is a member's index.
 
 mod condition;
+mod gray;
 mod report;
 
 use std::path::PathBuf;
@@ -18,6 +19,7 @@ use fastrand::Rng;
 use serde::Serialize;
 
 use self::condition::{Condition, Injector};
+use self::gray::Ailment;
 use super::plan::require_lab;
 use super::running::side_by_side;
 use super::systems;
@@ -93,10 +95,13 @@ pub(crate) struct AccuracyArgs {
     /// QUIC. Default: all
     #[arg(long, value_delimiter = ',')]
     systems: Vec<Detector>,
-    /// Conditions, separated by commas. Default: all
+    /// Conditions, separated by commas. Default: all, unless --gray is given
     #[arg(long, value_delimiter = ',')]
     conditions: Vec<Condition>,
-    /// How long mistakes are counted under each condition. fast runs alone, for a tenth of that
+    /// Faults of a host that half works, separated by commas. Default: all, unless --conditions is given
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
+    gray: Vec<Ailment>,
+    /// How long each condition or gray host is watched. fast runs alone, for a tenth of that
     #[arg(long = "for", default_value = "100s", value_parser = duration)]
     time: Duration,
     /// Number of clusters for each of lan and local
@@ -136,7 +141,9 @@ struct Measured {
 
 pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
     let systems = if args.systems.is_empty() { Detector::value_variants() } else { &args.systems };
-    let conditions = if args.conditions.is_empty() { Condition::value_variants() } else { &args.conditions };
+    let runs_all = args.conditions.is_empty() && args.gray.is_empty();
+    let conditions = if runs_all { Condition::value_variants() } else { &args.conditions };
+    let ailments = if runs_all { Ailment::value_variants() } else { &args.gray };
     let peers: Vec<Peer> = systems.iter().filter_map(|system| system.peer()).collect();
     create_out(&args.out)?;
     require_lab(&peers)?;
@@ -144,54 +151,103 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
     let gms = (peers.len() < systems.len()).then(|| gms_or_default(args.gms.clone())).transpose()?;
     let tools = Tools { drivers: drivers::build(&peers)?, bench: myself()? };
     let (interrupt, machine) = (Interrupt::on_signals()?, Machine::here());
-    let copies = |system| {
-        if matches!(system, Detector::Lan | Detector::Local) {
-            args.clusters
-        } else {
-            args.clusters.min(args.other_clusters)
-        }
-    };
-    // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.
-    let (fast, others): (Vec<Detector>, Vec<Detector>) =
-        systems.iter().flat_map(|it| vec![*it; copies(*it).into()]).partition(|it| *it == Detector::Fast);
-    let batches = conditions.iter().flat_map(|condition| {
-        let alone = fast.chunks(1).map(|one| (*condition, one, args.time / 10));
-        [(*condition, &others[..], args.time)].into_iter().chain(alone)
-    });
-    let (mut trials, mut chance) = (Vec::new(), Rng::with_seed(now()));
-    for (condition, clusters, time) in batches.filter(|(_, clusters, _)| !clusters.is_empty()) {
-        tell(&format!("{condition}: {} clusters", clusters.len()));
-        let outcomes = side_by_side(
-            &Vec::from_iter((0_u32..).zip(clusters)),
-            &mut chance,
-            |(index, system)| {
-                std::thread::sleep(STAGGER * *index);
-                system.start(gms.clone(), &tools, &interrupt)
-            },
-            |(_, system), cluster, chance| {
-                let measured = measure(cluster, condition, time, chance)?;
-                if system.peer().is_none() && measured.removals + measured.stopped_jobs > 0 {
-                    cluster.hosts.folder.keep();
-                    tell(&format!("{system} made mistakes: see {}", cluster.hosts.folder.path().display()));
-                }
-                Ok(measured)
-            },
-        );
-        interrupt.check()?;
-        for (&system, outcome) in clusters.iter().zip(outcomes) {
-            let outcome = outcome.inspect_err(|why| tell(&format!("{system}: {why}")));
-            trials.push(Trial { system, condition, outcome: outcome.map_err(|why| why.to_string()) });
-        }
+    let bench = Bench { args, systems, gms, tools, interrupt };
+
+    let (mut trials, mut gray_trials) = (Vec::new(), Vec::new());
+    for &condition in conditions {
+        let outcomes = bench.run(&condition.to_string(), |system, cluster, time, chance| {
+            let measured = measure(cluster, condition, time, chance)?;
+            if system.peer().is_none() && measured.removals + measured.stopped_jobs > 0 {
+                cluster.hosts.folder.keep();
+                tell(&format!("{system} made mistakes: see {}", cluster.hosts.folder.path().display()));
+            }
+            Ok(measured)
+        })?;
+        trials.extend(outcomes.into_iter().map(|(system, outcome)| Trial { system, condition, outcome }));
         // An interruption then loses only one condition.
         write_json(&args.out, "accuracy.json", &trials)?;
     }
-    let text = machine.heading(report::TITLE) + &report::markdown(&trials);
-    write_file(&args.out, "accuracy.svg", &report::chart(&trials))?;
+    for &ailment in ailments {
+        let outcomes = bench.run(&format!("a host {ailment}"), |system, cluster, time, chance| {
+            gray::measure(cluster, system, ailment, time, chance)
+        })?;
+        gray_trials.extend(outcomes.into_iter().map(|(system, outcome)| gray::Trial {
+            system,
+            ailment,
+            outcome,
+        }));
+        write_json(&args.out, "accuracy-gray.json", &gray_trials)?;
+    }
+
+    let mut parts = Vec::new();
+    if !trials.is_empty() {
+        parts.push(report::markdown(&trials));
+        write_file(&args.out, "accuracy.svg", &report::chart(&trials))?;
+    }
+    if !gray_trials.is_empty() {
+        parts.push(gray::markdown(&gray_trials));
+    }
+    let text = machine.heading(report::TITLE) + &parts.join("\n");
     write_file(&args.out, "accuracy.md", &text)?;
     print(&text)?;
-    match trials.iter().filter(|trial| trial.outcome.is_err()).count() {
+    let failed = trials.iter().filter(|trial| trial.outcome.is_err()).count();
+    match failed + gray_trials.iter().filter(|trial| trial.outcome.is_err()).count() {
         0 => Ok(()),
         failed => Err(Failure::fault(format!("{failed} of the trials failed: see above"))),
+    }
+}
+
+/// What all trials share.
+struct Bench<'a> {
+    args: &'a AccuracyArgs,
+    systems: &'a [Detector],
+    gms: Option<PathBuf>,
+    tools: Tools,
+    interrupt: Interrupt,
+}
+
+/// The result of each cluster, with its system.
+type Outcomes<T> = Vec<(Detector, Result<T, String>)>;
+
+impl Bench<'_> {
+    /// Starts new clusters of all systems, and gives each to `measure` with the time that it may take.
+    fn run<T: Send>(
+        &self,
+        title: &str,
+        measure: impl Fn(Detector, &mut Members, Duration, &mut Rng) -> Result<T, Failure> + Sync,
+    ) -> Result<Outcomes<T>, Failure> {
+        let all = self.systems.iter().flat_map(|it| vec![*it; self.copies(*it).into()]);
+        // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.
+        let (fast, others): (Vec<Detector>, Vec<Detector>) = all.partition(|it| *it == Detector::Fast);
+        let alone = fast.chunks(1).map(|one| (one, self.args.time / 10));
+        let batches = [(&others[..], self.args.time)].into_iter().chain(alone);
+        let mut results = Vec::new();
+        for (clusters, time) in batches.filter(|(clusters, _)| !clusters.is_empty()) {
+            tell(&format!("{title}: {} clusters", clusters.len()));
+            let outcomes = side_by_side(
+                &Vec::from_iter((0_u32..).zip(clusters)),
+                &mut Rng::with_seed(now()),
+                |(index, system)| {
+                    std::thread::sleep(STAGGER * *index);
+                    system.start(self.gms.clone(), &self.tools, &self.interrupt)
+                },
+                |(_, system), cluster, chance| measure(**system, cluster, time, chance),
+            );
+            self.interrupt.check()?;
+            for (&system, outcome) in clusters.iter().zip(outcomes) {
+                let outcome = outcome.inspect_err(|why| tell(&format!("{system}: {why}")));
+                results.push((system, outcome.map_err(|why| why.to_string())));
+            }
+        }
+        Ok(results)
+    }
+
+    fn copies(&self, system: Detector) -> u8 {
+        if matches!(system, Detector::Lan | Detector::Local) {
+            self.args.clusters
+        } else {
+            self.args.clusters.min(self.args.other_clusters)
+        }
     }
 }
 
