@@ -13,6 +13,7 @@
 
 mod followers;
 mod outages;
+mod racks;
 mod recovery;
 mod reunion;
 mod rows;

@@ -16,6 +16,7 @@ mod clients;
 mod crontabs;
 mod day;
 mod maintenance;
+mod racks;
 mod replicas;
 mod restarts;
 mod settings;
@@ -50,6 +51,7 @@ pub const KINDS: &[(&str, Generator)] = &[
     ("maintenance", maintenance),
     ("restarts", restarts),
     ("crontabs", crontabs),
+    ("racks", racks::racks),
     ("replicas", replicas),
     ("reunions", replicas::reunions),
     ("members-only", replicas::members_only),

@@ -27,6 +27,8 @@ pub(super) fn play(run: &mut Run<'_>, wanted: Option<Row>, rng: Rng) -> Option<(
     run.world.draws.note_fault(&Fault::Stopwatch { row: wanted });
     if wanted == Some(Row::ZoneOutages) {
         return super::outages::judge(run, rng);
+    } else if wanted == Some(Row::RackOutages) {
+        return super::racks::judge(run, rng);
     }
     let mut trial = Trial::settle(run, rng)?;
     let rows = Row::VARIANTS.iter().filter(|row| wanted.is_none_or(|it| it == **row) && trial.fits(**row));
@@ -56,8 +58,8 @@ impl Trial<'_, '_> {
             Row::VotersRestart => self.run.world.can_resume(&self.voters),
             Row::VotersStall => self.bystanders().len() > 128,
             Row::LoneSurvivor => self.voters.len() == 1,
-            // It is played only by name, and may remove any member.
-            Row::ZoneOutages => false,
+            // These are played only by name.
+            Row::ZoneOutages | Row::RackOutages => false,
             _ => true,
         }
     }
@@ -82,7 +84,7 @@ impl Trial<'_, '_> {
             Row::VotersRestart | Row::SchedulesWait => self.restart_voters(),
             Row::VoterWithoutTcp => self.restart_without_tcp(),
             Row::RepeatedRemoval => self.remove_repeatedly(),
-            Row::ZoneOutages => unreachable!("it fits no trial"),
+            Row::ZoneOutages | Row::RackOutages => unreachable!("it fits no trial"),
         }
     }
 

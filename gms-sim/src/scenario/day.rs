@@ -39,6 +39,7 @@ pub enum Row {
     VoterWithoutTcp,
     RepeatedRemoval,
     ZoneOutages,
+    RackOutages,
 }
 
 /// A moment at which a crash does most harm, for [`Fault::CrashOn`](super::Fault::CrashOn).

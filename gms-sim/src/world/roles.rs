@@ -28,7 +28,8 @@ const MOVED_EACH: u32 = 8;
 pub(super) const OWN_SHARDS: ClaimId = ClaimId(1 << 63);
 
 fn claim_for(role: &str) -> ClaimId {
-    let number = role.strip_prefix('r').and_then(|number| number.parse::<u64>().ok());
+    let group = role.split_once('/').map_or(role, |(group, _)| group);
+    let number = group.strip_prefix('r').and_then(|number| number.parse::<u64>().ok());
     ClaimId(OWN_SHARDS.0 + number.map_or(0, |number| number + 1))
 }
 
@@ -58,6 +59,14 @@ impl World {
         self.truth.note_change(self.now);
         if let Some(index) = self.resident(host) {
             self.claim(index, role.to_owned(), None);
+        }
+    }
+
+    /// Asks for a share of `count` shards. The name of their `group` comes from [`Self::new_role`].
+    pub(crate) fn want_shards(&mut self, host: Host, group: &str, count: u16) {
+        self.truth.note_change(self.now);
+        if let Some(index) = self.resident(host) {
+            self.claim(index, group.to_owned(), Some(count));
         }
     }
 

@@ -57,7 +57,13 @@ fn days_of_restarts_pass() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_of_crontabs_pass() {
-    sweep("crontabs", short_or_full(1, 100), 12);
+    sweep("crontabs", short_or_full(1, 100), 11);
+}
+
+#[test]
+//= docs/protocol.md#ro-18
+fn days_of_racks_pass() {
+    sweep("racks", short_or_full(3, 60), 1);
 }
 
 #[test]
