@@ -534,7 +534,7 @@ impl Clients {
             let Some(queue) = self.queues.get_mut(&name) else { continue };
             let mut served = queue.offer(now, node, &mut self.claims);
             served.extend(queue.even_out(node, &mut self.claims));
-            queue.count_standby(now, node, &mut self.claims);
+            queue.count_standby(now, node, &mut self.claims, &name);
             queue.request_role(node, &self.claims, &name);
             for id in served {
                 self.attempts.remove(&id);

@@ -167,9 +167,17 @@ impl Member {
         container::has(&self.extensions, &self.build, capability)
     }
 
-    /// Whether the member has flapped recently, so that no working owner should hand a role over to it.
+    /// Whether the member has flapped recently, so that no steady owner should hand a role over to it.
     pub(crate) fn is_damped(&self) -> bool {
         container::is_damped(&self.extensions)
+    }
+
+    /// Whether a damped member may take a role from this owner. If a whole rack flaps, the first one back
+    /// gets all roles, and is no steadier than the others.
+    //= docs/protocol.md#ro-18
+    pub(crate) fn yields_to_damped(&self) -> bool {
+        planted!(DampedOwnersKeepAll => return false);
+        self.is_damped()
     }
 
     pub(crate) fn set_damped(&mut self, is_damped: bool) {

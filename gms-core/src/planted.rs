@@ -305,6 +305,8 @@ faults! {
     RacksSkipTheWait,
     /// ro-18: a flapping member takes roles from working owners at each return.
     NoDamping,
+    /// ro-18: damping also protects an owner that is damped itself.
+    DampedOwnersKeepAll,
     /// A members-only coordinator asks only the addresses of `--join`.
     ForgetsFormerMembers,
     /// rp-11: a roll call leaves out the listed addresses that don't answer.

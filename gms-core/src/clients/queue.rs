@@ -96,11 +96,12 @@ impl Queue {
 
     /// Updates how long each client has stood by without the role. A client may be configured to
     /// preempt the owner after such a wait. This runs on each renewal of that client.
-    pub(super) fn count_standby(&self, now: Timestamp, node: &Node, claims: &mut Claims) {
+    pub(super) fn count_standby(&self, now: Timestamp, node: &Node, claims: &mut Claims, role: &str) {
         if !self.is_ranked {
             return;
         }
-        let is_able = obstacle(node).is_none() && !node.turns().is_damped(now);
+        let may_challenge = node.view().is_some_and(|view| node.turns().may_challenge(now, view, role));
+        let is_able = obstacle(node).is_none() && may_challenge;
         for id in &self.claims {
             let claim = claims.get_mut(id).expect("it is in the queue");
             claim.request.options.candidate.count_standby(now, is_able && claim.leases.is_empty());

@@ -6,7 +6,7 @@
 //! off longer with each. A voter backs off only briefly, because the majority may need it.
 //!
 //! The process usually spends that time inside the cluster, *damped*: it serves, and takes free
-//! roles, but no owner hands one over to it. It waits outside only where damping is not enough.
+//! roles, but only a damped owner hands one over to it. It waits outside only where damping is not enough.
 //!
 //! Only the member's own removals count. It also rejoins after all seeds have restarted or its address
 //! has changed, which says nothing about its links.

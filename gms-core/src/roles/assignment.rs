@@ -392,7 +392,8 @@ impl<'a> Assigner<'a> {
     fn spread<'j>(&self, jobs: &[Held<'j>]) -> Vec<(&'j str, MemberId)> {
         let Self { facts, requests, tracker, .. } = *self;
         Spread { facts, records: &self.records, requests }.moves(jobs, |member, role| {
-            tracker.steadiness.is_steady(facts, &member.id)
+            let owner = facts.view.owner_record(role);
+            owner.is_some_and(|owner| tracker.steadiness.is_steady(facts, &member.id, owner))
                 && member.clock_error_ms().is_none()
                 && self.suits(member, role)
                 && self.is_able(member)

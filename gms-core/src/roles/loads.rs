@@ -7,6 +7,10 @@
 //! already counts for its target. Otherwise each of those views would start further moves.
 //!
 //! A member may take shards for several client programs, so loads are compared per client.
+//!
+//! A member that has flapped is *damped* for a while. It takes shards only from other damped members.
+
+use std::collections::BTreeSet;
 
 use crate::member::{Member, MemberId};
 use crate::model::request::shard_of;
@@ -105,15 +109,20 @@ pub(super) fn even_out<'a>(
     by_owner.iter_mut().for_each(|(_, shards)| shards.sort_by_key(|held| std::cmp::Reverse(held.since)));
     let mut changes = Vec::new();
     planted!(SharesStayUneven => return changes);
-    //= docs/protocol.md#ro-18
-    let takers = Vec::from_iter(candidates.iter().filter(|m| !m.is_damped()));
-    while let Some(to) = takers.iter().min_by_key(|m| loads.fewest(group, m.id)) {
-        let few = loads.fewest(group, to.id);
-        let can_give = |(member, room): &(&MemberId, &mut usize)| {
-            **room > 0 && loads.most(group, **member) > few + 1 && by_owner.contains_key(*member)
+    let undamped = Vec::from_iter(candidates.iter().filter(|m| !m.is_damped()));
+    let unprotected = BTreeSet::from_iter(candidates.iter().filter(|m| m.yields_to_damped()).map(|m| m.id));
+    loop {
+        let emptiest = candidates.iter().min_by_key(|m| (loads.fewest(group, m.id), m.is_damped()));
+        let emptiest_undamped = undamped.iter().min_by_key(|m| loads.fewest(group, m.id));
+        let handovers = room.iter_mut().filter_map(|(from, room)| {
+            //= docs/protocol.md#ro-18
+            let to = if unprotected.contains(from) { emptiest? } else { *emptiest_undamped? };
+            let has_too_many = loads.most(group, *from) > loads.fewest(group, to.id) + 1;
+            (*room > 0 && has_too_many && by_owner.contains_key(from)).then_some((from, room, to))
+        });
+        let Some((from, room, to)) = handovers.max_by_key(|(from, ..)| loads.most(group, **from)) else {
+            break;
         };
-        let giver = room.iter_mut().filter(can_give).max_by_key(|(member, _)| loads.most(group, **member));
-        let Some((from, room)) = giver else { break };
         *room -= 1;
         let shards = by_owner.get_mut(from).expect("it was looked for");
         // The target can't take a shard that it has lost but still works on.

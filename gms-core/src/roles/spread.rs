@@ -32,10 +32,19 @@ const HANDOVER_MS: u64 = 750;
 /// take jobs through one member.
 type HostKey = (MemberId, u32);
 
-/// How many scheduled candidates each member has, and since when. A host that keeps restarting
-/// would cut runs short.
+/// For how long each member has been stable. A host that keeps restarting would cut runs short.
 #[derive(Debug, Default)]
-pub(super) struct Steadiness(SmallMap<MemberId, (usize, Timestamp)>);
+pub(super) struct Steadiness(SmallMap<MemberId, Steady>);
+
+#[derive(Clone, Copy, Debug)]
+struct Steady {
+    /// How many scheduled candidates the member has.
+    count: usize,
+    /// Since when it has had that many.
+    since: Timestamp,
+    /// Since when it has also been undamped.
+    undamped_since: Option<Timestamp>,
+}
 
 impl Steadiness {
     pub(super) fn follow(&mut self, facts: &Facts) {
@@ -44,20 +53,27 @@ impl Steadiness {
         if !view.is_voter(&facts.me.id) || view.schedule_count() < 2 {
             return;
         }
-        //= docs/protocol.md#ro-18
-        for record in view.records_having(Having::Roles).filter(|it| !it.is_damped()) {
+        for record in view.records_having(Having::Roles) {
             let all =
                 view.requests().of(&record.id).by_wish.values().flat_map(|it| it.candidates.iter().flatten());
             let count = all.filter(|candidacy| candidacy.schedule.is_some() && !record.drains).count();
-            let same = known.get(&record.id).filter(|(old, _)| *old == count);
-            self.0.insert(record.id, same.copied().unwrap_or((count, facts.now)));
+            let same = known.get(&record.id).copied().filter(|old| old.count == count);
+            let mut steady = same.unwrap_or(Steady { count, since: facts.now, undamped_since: None });
+            if record.is_damped() {
+                steady.undamped_since = None;
+            } else {
+                steady.undamped_since.get_or_insert(facts.now);
+            }
+            self.0.insert(record.id, steady);
         }
     }
 
-    pub(super) fn is_steady(&self, facts: &Facts, member: &MemberId) -> bool {
-        self.0
-            .get(member)
-            .is_some_and(|(_, since)| facts.now.since(*since) >= facts.timing().member_timeout * STEADY)
+    /// Whether `taker` has been stable for long enough to get a job of `owner`.
+    //= docs/protocol.md#ro-18
+    pub(super) fn is_steady(&self, facts: &Facts, taker: &MemberId, owner: &Member) -> bool {
+        let Some(steady) = self.0.get(taker) else { return false };
+        let since = if owner.yields_to_damped() { Some(steady.since) } else { steady.undamped_since };
+        since.is_some_and(|since| facts.now.since(since) >= facts.timing().member_timeout * STEADY)
     }
 }
 

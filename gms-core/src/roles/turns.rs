@@ -77,7 +77,7 @@ pub struct Turns {
     orders: u32,
     /// Derives the secrets with which clients release turns. A node without an engine has no key.
     pub(crate) key: Option<TurnKey>,
-    /// Until when a process that has flapped takes no role from a working owner.
+    /// Until when a process that has flapped takes no role from a steady owner.
     pub(crate) damping_ends: Option<Timestamp>,
 }
 
@@ -439,9 +439,13 @@ impl Turns {
         self.update(role).forgets_standbys = true;
     }
 
-    //= docs/protocol.md#ro-18
-    pub(crate) fn is_damped(&self, now: Timestamp) -> bool {
+    fn is_damped(&self, now: Timestamp) -> bool {
         self.damping_ends.is_some_and(|end| now < end)
+    }
+
+    /// Whether flap damping lets this member's candidates count the time towards preempting `role`.
+    pub(crate) fn may_challenge(&self, now: Timestamp, view: &View, role: &str) -> bool {
+        !self.is_damped(now) || has_damped_owner(view, role)
     }
 
     /// When the application's candidates begin to preempt.
@@ -457,14 +461,14 @@ impl Turns {
     /// obsolete.
     fn follow_reports(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>) {
         let me = facts.and_then(|facts| facts.view.member(&facts.me));
-        let is_able = facts.is_some_and(|facts| facts.lease.is_some())
-            && me.is_some_and(|me| !me.drains)
-            && !self.is_damped(now);
+        let is_able = facts.is_some_and(|facts| facts.lease.is_some()) && me.is_some_and(|me| !me.drains);
+        let is_damped = self.is_damped(now);
         for (role, requested_as) in
             self.requested.iter_mut().filter(|(_, t)| t.options.candidate.preempt_after.is_some())
         {
             let waits = self.roles.get(role).is_some_and(|wanted| wanted.turn.is_none());
-            requested_as.options.candidate.count_standby(now, is_able && waits);
+            let may_challenge = !is_damped || facts.is_some_and(|facts| has_damped_owner(facts.view, role));
+            requested_as.options.candidate.count_standby(now, is_able && waits && may_challenge);
         }
         let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else {
             // The last incarnation's record may have reached a view, and a command must not apply
@@ -601,6 +605,11 @@ impl RequestOptions {
     fn is_eligible(&self, schedule: Option<&str>) -> bool {
         self.kind.is_lock || self.candidacies().iter().any(|candidacy| candidacy.is_eligible(schedule))
     }
+}
+
+//= docs/protocol.md#ro-18
+fn has_damped_owner(view: &View, role: &str) -> bool {
+    view.owner_record(role).is_some_and(Member::yields_to_damped)
 }
 
 #[cfg(test)]

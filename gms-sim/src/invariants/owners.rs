@@ -34,18 +34,21 @@ pub(crate) fn ownerless(look: Look<'_>, since: Timestamp) -> Vec<String> {
 
 /// Describes a newest view in which two members' numbers of shards differ by more than one.
 pub(crate) fn uneven(look: Look<'_>) -> Option<String> {
-    uneven_among(look, |_| true)
+    uneven_among(look, |_, _| true)
 }
 
-fn uneven_among(look: Look<'_>, counts: fn(&&Member) -> bool) -> Option<String> {
+/// The same for the pairs of an owner and a taker for which `should_share` holds.
+fn uneven_among(look: Look<'_>, should_share: fn(&Member, &Member) -> bool) -> Option<String> {
     let view = look.views().max_by_key(|view| view.token())?;
     // A shard's name is its group, a slash and its number.
     let shards =
         || view.roles().iter().filter(|role| role.name.starts_with(SHARDS) && role.name.contains('/'));
-    let shares = || {
-        view.records().filter(counts).map(|it| shards().filter(|role| role.member() == Some(it.id)).count())
+    let share = |member: &Member| shards().filter(|role| role.member() == Some(member.id)).count();
+    let shares = Vec::from_iter(view.records().map(|member| (member, share(member))));
+    let has_too_many = |&(owner, many): &(&Member, usize)| {
+        shares.iter().any(|&(taker, few)| many > few + 1 && should_share(owner, taker))
     };
-    (shares().max()? > shares().min()? + 1).then(|| String::from("shards are spread unevenly"))
+    shares.iter().any(has_too_many).then(|| String::from("shards are spread unevenly"))
 }
 
 /// Remembers since when each lack has lasted.
@@ -70,9 +73,10 @@ impl Lasting {
     }
 
     pub(super) fn shares() -> Self {
-        // A member that has flapped gets its share only after its backoff (ro-18).
+        // Until its backoff ends, a member that has flapped takes only from others that have (ro-18).
         Self::new(EVEN_SHARES, |look| {
-            (look.scenario.shards > 0).then(|| Vec::from_iter(uneven_among(look, |it| !is_damped(it))))
+            let should_share = |owner: &Member, taker: &Member| is_damped(owner) || !is_damped(taker);
+            (look.scenario.shards > 0).then(|| Vec::from_iter(uneven_among(look, should_share)))
         })
     }
 

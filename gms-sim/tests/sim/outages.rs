@@ -10,7 +10,8 @@ use crate::cluster::{begin, clear_log, told};
 use crate::*;
 
 /// The planted faults that these tests catch.
-pub(crate) const PLANTED: [Planted; 4] = [
+pub(crate) const PLANTED: [Planted; 5] = [
+    Planted::DampedOwnersKeepAll,
     Planted::FlappersWaitOutside,
     Planted::HealingDropsOwnSide,
     Planted::NoDamping,
@@ -44,6 +45,16 @@ fn days_find_each_broken_promise() {
         let _planted = plant(&[fault]);
         let mut violations = (0..10).filter_map(|seed| run::run(zones(seed, &[])).unwrap().violation);
         assert!(violations.any(|it| it.to_string().contains(symptom)), "{fault:?}: {symptom}");
+    }
+}
+
+#[test]
+fn days_of_racks_find_a_damped_owner_that_keeps_all() {
+    let (_, draw) = gms_sim::mixed::KINDS.iter().find(|(name, _)| *name == "racks").expect("a kind of day");
+    let _planted = plant(&[Planted::DampedOwnersKeepAll]);
+    for symptom in sample(["shares its shards unevenly", "shares its jobs unevenly", "lacks its service"]) {
+        let mut violations = (0..30).filter_map(|seed| run::run(draw(seed)).unwrap().violation);
+        assert!(violations.any(|it| it.to_string().contains(symptom)), "{symptom}");
     }
 }
 

@@ -108,3 +108,32 @@ fn a_busy_shard_goes_to_somebody_else() {
         "{back:?}"
     );
 }
+
+/// Returns the shares of four members, after member 1 has had all 12 shards.
+fn shares_after_flaps(damped: &[u8]) -> Vec<usize> {
+    let mut test = sharing(4, 12);
+    for n in [0, 2, 3] {
+        test.decide(test.amended(&id(n), |m| m.roles = Vec::new()));
+    }
+    for n in damped {
+        test.decide(test.amended(&id(*n), |m| {
+            m.extensions = vec![crate::wire::container::of_this_build()];
+            m.set_damped(true);
+        }));
+    }
+    for n in [2, 3] {
+        test.install(test.amended(&id(n), |m| m.roles = vec![tenants(12)]));
+    }
+    test.decide(test.empty());
+    while hand_over(&mut test) > 0 {}
+    test.shares().into_values().collect()
+}
+
+#[test]
+//= docs/protocol.md#ro-18
+fn damping_protects_only_an_undamped_owner() {
+    assert_eq!(shares_after_flaps(&[1, 2, 3]), [0, 4, 4, 4]);
+    assert_eq!(shares_after_flaps(&[1, 2]), [0, 4, 4, 4]);
+    assert_eq!(shares_after_flaps(&[2, 3]), [0, 12, 0, 0]);
+    assert_eq!(shares_after_flaps(&[2]), [0, 6, 0, 6]);
+}
