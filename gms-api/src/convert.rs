@@ -6,6 +6,7 @@
 mod authorities;
 mod candidates;
 mod certificates;
+mod damping;
 mod events;
 mod health;
 mod jobs;
@@ -22,6 +23,7 @@ pub use crate::health::cluster::MISSED_FOR;
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
+pub use damping::{damped, explain_damping};
 pub use events::{brief_view, event, event_kind, lagged, retagged, stamp, started};
 pub use gms_core::internal::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};

@@ -5,6 +5,7 @@
 pub(crate) mod cluster;
 pub(crate) mod codes;
 pub(crate) mod diagnosis;
+pub(crate) mod flapping;
 pub(crate) mod replicas;
 pub(crate) mod timeout;
 
@@ -167,6 +168,7 @@ impl Health {
             problems.extend(job_problems(roles));
         }
         cluster::missing_members(view, history, now_ms, &mut problems);
+        problems.extend(flapping::problems(view, history, now_ms));
         cluster::members(view, seeds, &mut problems);
         problems.extend(view.warnings.iter().flatten().cloned());
         if let Some(voters) = &view.voters {

@@ -3,6 +3,7 @@
 //! A public item is a promise, even if the documentation hides it. So an item that the program, the
 //! HTTP API or the simulator needs, and users don't, is exported here and nowhere else.
 
+pub use crate::engine::rejoin::FLAPS_WITHIN;
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::hints::{
@@ -143,7 +144,7 @@ pub fn choose_serving(
     gms.choose_serving(view, tags, listed)
 }
 
-/// Whether a member has flapped, and so gets no share of the shards yet.
+/// Whether a member has flapped, and so takes no role from a steady owner yet.
 pub fn is_damped(member: &Member) -> bool {
     member.is_damped()
 }

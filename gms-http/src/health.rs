@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-use gms_api::convert::{LocalState, mark_quiet};
+use gms_api::convert::{LocalState, damped, mark_quiet};
 use gms_api::{Grade, Health, PROBLEM_CODES, Voters};
 use gms_core::event::Status;
 use gms_core::metrics::{Kind, Metric, Metrics, Value};
@@ -87,6 +87,12 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
         "",
         "1 if the cluster keeps only a member list.",
         &[("", health.members_only.into())],
+    );
+    gauge(
+        "gms_damped",
+        "peer",
+        "1 for each member that takes no work from a steady owner, after repeated removals.",
+        &Vec::from_iter(damped(status).map(|member| (member.name.as_str(), 1))),
     );
     let on_one_host = health.one_host.len() as u64;
     gauge("gms_jobs_on_one_host", "", "Jobs that would stop with one host.", &[("", on_one_host)]);

@@ -16,9 +16,10 @@ use super::authorities::Authorities;
 use super::jobs::owners_by;
 use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
-use super::{outsiders, replicas, variant_name};
+use super::{damping, outsiders, replicas, variant_name};
 use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
+use crate::health::flapping;
 use crate::health::replicas::explain_wait;
 use crate::{
     CRONTAB_PREFIX, Grade, Health, History, Member, MemberStatus, Outage, State, TimeoutAdvice, View, Warning,
@@ -158,6 +159,7 @@ impl LocalState {
         let links = if view.state == State::Member { found.links } else { Vec::new() };
         let own = self.peer_problems().chain(self.lost_members());
         view.warnings.get_or_insert_default().extend(own.chain(links).chain(found.problems));
+        view.notes.extend(damping::note(&self.status));
         view.notes.extend(found.notes);
         view.notes.extend(found.unchecked);
         let roles = owners_by(&self.status, &failover, self.now_ms);
@@ -208,7 +210,7 @@ impl LocalState {
     fn analyse<'a>(&'a self, survey: &Survey, warnings: &'a [event::Warning]) -> (Failover<'a>, Findings) {
         let mut failover = Failover::of(&self.status, warnings);
         // A member that keeps failing is in the view most of the time, but does no work there.
-        for (name, _) in cluster::flapping(&self.view, &self.history, self.now_ms) {
+        for name in flapping::members(&self.view, &self.history, self.now_ms).into_keys() {
             let rows = self.status.members.iter().filter(|row| row.member.name == name);
             rows.for_each(|row| failover.add_absent(row.member.id));
         }
@@ -255,6 +257,7 @@ impl LocalState {
         let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
         let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_local).cloned().collect();
         cluster::missing_members(view, &self.history, self.now_ms, &mut problems);
+        problems.extend(flapping::problems(view, &self.history, self.now_ms));
         problems.extend(self.peer_problems().chain(self.lost_members()));
         problems.extend(view.members.iter().filter_map(|member| cluster::packet_loss(view, member)));
         problems.truncate(REPORTED_MAX);

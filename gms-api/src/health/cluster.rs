@@ -4,25 +4,22 @@
 //! A *seed* is a voter at a fixed address. If `view.voters` is set, the members are *replicas* instead,
 //! which choose their own voters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
+use gms_core::internal::{FLAPS_WITHIN, ONE_LIST, PeerReport, align};
 pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
-use gms_core::internal::{ONE_LIST, PeerReport, align};
 use jiff::Timestamp;
 
 use crate::members::WITHHOLDS;
-use crate::values::{some, whole_millis};
+use crate::values::some;
 use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
 /// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
 pub const MISSED_FOR: u64 = 3600;
-/// A member flaps if it has failed this often within `FLAPS_WITHIN` member timeouts.
-const FLAPS: usize = 3;
-const FLAPS_WITHIN: u32 = 12;
 /// The note on listed addresses at which no replica answers.
 pub(crate) const JOIN_SILENT: &str = "join_silent";
 /// The note on a process that was started, but does not get into the cluster.
@@ -211,31 +208,13 @@ pub(crate) fn check_ports(others: &str, me: &str) -> String {
     format!("check that UDP and TCP pass both ways between {others} and {me}")
 }
 
-/// How far back [`flapping`], [`failed`] and [`vanished`] read the history.
+/// How far back status reads the history. That covers the three failures of a flapping member.
 pub(crate) fn looks_back(member_timeout: Duration) -> Duration {
-    Duration::from_secs(MISSED_FOR).max(member_timeout * FLAPS_WITHIN)
+    Duration::from_secs(MISSED_FOR).max(member_timeout * FLAPS_WITHIN * 4)
 }
 
-/// Returns the members that keep failing and coming back, each with the number of its recent failures.
-pub(crate) fn flapping<'a>(view: &View, history: &'a History, now_ms: u64) -> BTreeMap<&'a str, usize> {
-    let span = whole_millis(view.timing.member_timeout_ms.to_duration() * FLAPS_WITHIN);
-    let is_recent = |at: Timestamp| now_ms.saturating_add_signed(-at.as_millisecond()) < span;
-    let recent = history.views.iter().rev().take_while(|past| past.at.parse().is_ok_and(is_recent));
-    let mut failures = BTreeMap::new();
-    recent
-        .flat_map(|past| &past.changes.crashed)
-        .for_each(|name| *failures.entry(name.as_str()).or_default() += 1);
-    failures.retain(|name, count| *count >= FLAPS && view.members.iter().any(|member| member.name == *name));
-    failures
-}
-
-/// Members that were removed as failed a short time ago, and are not back or keep failing.
+/// Members that were removed as failed a short time ago, and are not back.
 pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, problems: &mut Vec<Warning>) {
-    for (name, count) in flapping(view, history, now_ms) {
-        let what = format!("{name} keeps failing and coming back: {count} times in a short while.");
-        let next = format!("gms why {name}; then run gms doctor on its host, and repair what that finds");
-        problems.push(Warning::new("member_flapping", what, next).about([name]));
-    }
     // A replica's name never returns, so its failure is only a note.
     if view.voters.is_none() {
         for (name, ago) in failed(view, history, now_ms) {

@@ -2,6 +2,7 @@
 //! the advice and sees it clear. This file checks that by scanning the sources.
 
 mod endings;
+mod flapping;
 mod hosts;
 pub(crate) mod replicas;
 mod simulated;
@@ -20,6 +21,7 @@ fn every_problem_is_listed_documented_and_mended() {
     let listed: BTreeSet<String> = PROBLEM_CODES.iter().map(|code| (*code).into()).collect();
     let sources = [
         "health/cluster.rs",
+        "health/flapping.rs",
         "convert/jobs",
         "convert/survey.rs",
         "health/replicas.rs",

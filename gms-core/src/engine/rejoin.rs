@@ -25,8 +25,8 @@ use crate::time::Timestamp;
 use crate::view::{View, reach};
 use crate::wire::container::Capability;
 
-/// A member that is excluded within this many T of its return from a removal is flapping.
-const LASTING: u32 = 24;
+/// A member that fails again within this many T of its return *flaps*. Status counts flaps by this too.
+pub const FLAPS_WITHIN: u32 = 24;
 /// Longest wait after the first flap, in T. It doubles with each further flap.
 const FIRST_LONG_WAIT: u32 = 12;
 /// Longest wait of all, in T: five minutes at the default.
@@ -219,7 +219,7 @@ impl RejoinBackoff {
     /// Records an exclusion, and returns the delay before rejoining.
     //= docs/protocol.md#vw-24
     fn excluded(&mut self, now: Timestamp, timing: &Timing, rng: &mut Rng) -> Duration {
-        let lasting = timing.member_timeout * LASTING;
+        let lasting = timing.member_timeout * FLAPS_WITHIN;
         let is_short = self.back_since.take().is_some_and(|since| now.since(since) < lasting);
         self.is_out = true;
         self.is_removed = true;

@@ -162,6 +162,21 @@ impl Absences {
         self.members.get(name).into_iter().flat_map(|past| &past.kept).map(|it| it.told(name)).collect()
     }
 
+    /// Returns the absences since that time in which a member was quiet, without their texts.
+    pub(super) fn silences(&self, since: &str) -> Vec<gms_api::Absence> {
+        let since_us = since.parse::<Timestamp>().map_or(i64::MIN, |since| since.as_microsecond());
+        let is_wanted = |it: &&Absence| {
+            // Without its length, an absence that has ended would seem to go on.
+            let is_timed = it.end.is_none() || it.lasted_ms.is_some();
+            it.since_us >= since_us && is_timed && it.causes.contains(&Cause::Quiet)
+        };
+        let mut all = Vec::new();
+        for (name, past) in &self.members {
+            all.extend(past.kept.iter().filter(is_wanted).map(|it| it.brief(name)));
+        }
+        all
+    }
+
     /// Returns the sentences that `gms why` adds to its summary, each after a space.
     pub(super) fn summary(&self, name: &str) -> String {
         let Some(Past { kept, forgotten, .. }) = self.members.get(name) else { return String::new() };
@@ -223,7 +238,7 @@ impl Absence {
     fn told(&self, name: &str) -> gms_api::Absence {
         let (length, reasons) = (self.length(), self.reasons());
         let ended = format!("{name} was out of service for {length}: {reasons}.");
-        let mut told = gms_api::Absence::default();
+        let mut told = self.brief(name);
         told.text = match self.end {
             None if self.is_late.0 => format!("{name} was already out of service, and still is: {reasons}."),
             None => format!("{name} went out of service, and is still out: {reasons}."),
@@ -235,6 +250,12 @@ impl Absence {
             }
             Some(_) => ended,
         };
+        told
+    }
+
+    /// The same without the text.
+    fn brief(&self, name: &str) -> gms_api::Absence {
+        let mut told = gms_api::Absence::default();
         told.at =
             format!("{:.6}", Timestamp::from_microsecond(self.since_us).unwrap_or(Timestamp::UNIX_EPOCH));
         told.causes = self.causes.iter().map(|it| it.words().0.to_owned()).collect();

@@ -1,4 +1,4 @@
-//! Picks the part of the history that status needs: who came and went lately.
+//! Picks the part of the history that status needs: who came and went lately, and who went quiet.
 //!
 //! Each scrape and each survey asks for it. An old member remembers a thousand views, and copying
 //! them would cost many times as much as the rest of the request.
@@ -14,7 +14,8 @@ const EXPLAINED_MAX: usize = 5;
 
 impl Archive {
     /// Returns the views since that time in which members came or went, each with the commands to remove
-    /// that followed it. It goes further back to the failures of the `missing_voters`.
+    /// that followed it. It goes further back to the failures of the `missing_voters`. It also has the silences
+    /// since that time.
     pub(crate) fn turnover(&self, since: &str, missing_voters: &[&String]) -> History {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let (views, mut history) = (&memory.views, History::default());
@@ -39,6 +40,7 @@ impl Archive {
                 view.commands.push(command.clone());
             }
         }
+        history.absences = memory.absences.silences(since);
         history
     }
 

@@ -50,6 +50,16 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
             story.advice.push(format!("Next: {}", convert::step_after_why(problem)));
         }
     }
+    let group = group_of(&name);
+    let is_asked_for = |role: &String| *role == name || Some(role) == group.as_ref();
+    let hosts = convert::damped(&status).filter(|it| it.roles.iter().any(|wish| is_asked_for(&wish.role)));
+    // Damping does not concern locks.
+    if roles.iter().any(|role| role.job.is_some())
+        && let Some(note) = convert::explain_damping(hosts)
+    {
+        story.summary = format!("{} {}", story.summary, note.what).trim_start().into();
+        story.advice.push(format!("Next: {}", note.next));
+    }
     story.advice.extend(last_loss(&past));
     story.story = past.iter().map(line).collect();
     super::commands::tell(&app.archive, &mut story.story, |it| it.role.as_ref() == Some(&name));

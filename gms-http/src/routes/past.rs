@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use gms_api::convert::whole_millis;
+use gms_api::convert::{damped, explain_damping, whole_millis};
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State, Status};
 use gms_core::internal::{Service, Shown};
@@ -35,6 +35,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
             allow_for_own_cut(&mut story, &app.control.shown());
+            if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
+                story.summary += &format!(" {}", note.what);
+            }
             match waits_for {
                 Some(advice) if story.is_member => story.advice = advice,
                 Some(advice) => story.advice.extend(advice),
