@@ -12,6 +12,11 @@ pub use crate::event::hints::{
 pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
+pub use crate::followers::Shown;
+pub use crate::followers::list::MemberList;
+pub use crate::followers::serving::{
+    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, service_key,
+};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
@@ -27,7 +32,6 @@ pub use crate::membership::seed_table::replies::Reply;
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
-pub use crate::roster::Shown;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
@@ -39,7 +43,6 @@ pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};
-pub use crate::serving::{Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, service_key};
 pub use crate::wire::words::{Mistake, RUNS_AS};
 pub use crate::worker::crontab::{Reload, must_forget};
 
@@ -150,7 +153,7 @@ pub fn is_damped(member: &Member) -> bool {
 }
 
 /// Returns what an engine shows its followers.
-pub fn shown_by(engine: &crate::engine::Engine) -> &Shown {
+pub fn shown_by(engine: &crate::engine::Engine) -> &std::sync::Arc<Shown> {
     &engine.node().roster.shown
 }
 
@@ -165,22 +168,16 @@ pub fn peer_report(gms: &crate::Gms) -> PeerReport {
     gms.peer_report()
 }
 
-/// Returns what a running member shows its followers.
+/// Returns a running member's list, without counting as a follower of it.
 #[cfg(feature = "runtime")]
-pub fn shown(gms: &crate::Gms) -> std::sync::Arc<Shown> {
-    gms.shown()
+pub fn member_list(gms: &crate::Gms) -> MemberList {
+    gms.member_list()
 }
 
 /// Whether followers kept an earlier incarnation of `joiner` in service until it came.
 #[cfg(feature = "runtime")]
 pub fn was_held_for(gms: &crate::Gms, joiner: &Member) -> bool {
     gms.was_held_for(joiner)
-}
-
-/// Returns the quiet members, without counting as a follower of the list.
-#[cfg(feature = "runtime")]
-pub fn peek_quiet_members(gms: &crate::Gms) -> Vec<crate::MemberId> {
-    gms.peek_quiet_members()
 }
 
 /// Adds early warnings to `events`, without counting as a follower of the list.
@@ -205,12 +202,6 @@ pub fn rejoin_wait(gms: &crate::Gms) -> Option<std::time::Duration> {
 #[cfg(feature = "runtime")]
 pub fn is_members_only(gms: &crate::Gms) -> bool {
     gms.is_members_only()
-}
-
-/// Returns the view that a member had when its list last stopped being current.
-#[cfg(feature = "runtime")]
-pub fn last_current_view(gms: &crate::Gms) -> Option<std::sync::Arc<View>> {
-    gms.last_current_view()
 }
 
 /// Returns the name of a member's transport.

@@ -97,15 +97,14 @@ pub mod worker;
 
 mod compat;
 mod facts;
+#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime has streams of the list"))]
+mod followers;
 mod health;
 mod io;
 mod membership;
 mod model;
 #[cfg(feature = "runtime")]
 mod platform;
-mod roster;
-#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime keeps a ledger"))]
-mod serving;
 mod snapshot;
 
 // Public only because an earlier release exported these paths. `#[deprecated]` on a module would

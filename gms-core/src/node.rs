@@ -27,6 +27,7 @@ use std::sync::Arc;
 
 use crate::config::{Config, ConfigError, Timing};
 use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
+use crate::followers::roster::Roster;
 use crate::health::early_warning::EarlyWarning;
 use crate::io::outbox::Outbox;
 use crate::io::{Command, DropCause, Input, Output, Update, WatchId};
@@ -39,7 +40,6 @@ use crate::membership::seed_table::{Guest, RivalCallers, SeedTable};
 use crate::membership::{former_members, seed_change};
 use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
-use crate::roster::Roster;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
 use crate::snapshot::{InheritedSnapshot, Memo};

@@ -27,6 +27,7 @@ mod shutdown;
 mod advertise;
 mod alarm;
 pub(crate) mod blocked_udp;
+mod choices;
 mod client;
 mod delays;
 mod deprecated;
@@ -70,6 +71,7 @@ mod warnings;
 mod watchdog;
 mod watchdog_state;
 
+pub use crate::followers::list::Departure;
 pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
 pub use advertise::{Advertise, choose_address};
 pub use builder::Builder;
@@ -81,7 +83,7 @@ pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
-pub use members::{Departure, MemberChange, MemberStream};
+pub use members::{MemberChange, MemberStream};
 pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};

@@ -38,8 +38,6 @@ pub(crate) struct App {
     pub(crate) archive: Archive,
     pub(crate) runs: RunKeeper,
     pub(crate) surveys: Surveys,
-    /// The last current view that `/v1/sd` has served.
-    pub(crate) last_targets: std::sync::Mutex<Option<Arc<gms_core::view::View>>>,
     pub(crate) claims: Claims,
     pub(crate) proofs: Proofs,
     pub(crate) extras: Extras,

@@ -10,7 +10,9 @@ use async_trait::async_trait;
 use gms_core::clients::{ClaimRequest, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{BootstrapProgress, Choice, Delays, OrderRequest, PeerReport, ReplicaReport, Shown};
+use gms_core::internal::{
+    BootstrapProgress, Choice, Delays, MemberList, OrderRequest, PeerReport, ReplicaReport,
+};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{AnyOrder, Progress};
@@ -40,13 +42,9 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn state(&self) -> State;
     /// Its counters.
     fn stats(&self) -> Stats;
-    /// The members that are late with a heartbeat.
-    fn quiet_members(&self) -> Vec<MemberId> {
-        Vec::new()
-    }
-    /// What it shows its followers.
-    fn shown(&self) -> Arc<Shown> {
-        Arc::default()
+    /// What it shows its followers. Reading this does not count as following.
+    fn member_list(&self) -> MemberList {
+        MemberList::default()
     }
     /// What it knew of its peers at the last call of `status`.
     fn peer_report(&self) -> PeerReport {
@@ -81,10 +79,6 @@ pub(crate) trait Control: Send + Sync + 'static {
     /// Whether it keeps only a member list.
     fn is_members_only(&self) -> bool {
         false
-    }
-    /// The view that it had when its list last stopped being current.
-    fn last_current_view(&self) -> Option<Arc<View>> {
-        None
     }
     /// The name of its transport.
     fn transport_name(&self) -> Option<&'static str> {
@@ -188,10 +182,6 @@ impl Control for Gms {
         gms_core::internal::is_members_only(self)
     }
 
-    fn last_current_view(&self) -> Option<Arc<View>> {
-        gms_core::internal::last_current_view(self)
-    }
-
     fn transport_name(&self) -> Option<&'static str> {
         Some(gms_core::internal::transport_name(self))
     }
@@ -200,12 +190,8 @@ impl Control for Gms {
         gms_core::internal::rejoin_wait(self)
     }
 
-    fn quiet_members(&self) -> Vec<MemberId> {
-        gms_core::internal::peek_quiet_members(self)
-    }
-
-    fn shown(&self) -> Arc<Shown> {
-        gms_core::internal::shown(self)
+    fn member_list(&self) -> MemberList {
+        gms_core::internal::member_list(self)
     }
 
     fn peer_report(&self) -> PeerReport {

@@ -39,7 +39,7 @@ impl App {
         let view = &mut local.view;
         view.transport = self.control.transport_name().map(String::from);
         view.rejoin_in_ms = self.control.rejoin_wait().and_then(|wait| wait.as_millis().try_into().ok());
-        mark_quiet(&mut view.members, &self.control.quiet_members());
+        mark_quiet(&mut view.members, self.control.member_list().quiet());
         if let Some(https) = self.https.get() {
             // In front, because a report keeps only its first problems, and no peer can see these.
             view.warnings.get_or_insert_default().splice(..0, https.problems(&view.me));

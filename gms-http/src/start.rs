@@ -121,7 +121,6 @@ fn app(recorder: &Recorder, extras: Extras) -> App {
         runs: recorder.runs(),
         surveys: Surveys::default(),
         extras,
-        last_targets: None.into(),
         claims: Claims::default(),
         proofs: Proofs::default(),
         https: OnceLock::new(),

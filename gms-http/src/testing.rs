@@ -182,7 +182,6 @@ pub(crate) fn app(state: State) -> (App, Asked) {
         backlog: Backlog::new("m1", 4, 0),
         archive: Archive::default(),
         extras: Extras { config: Some(gms_api::Config::default()), ..Extras::default() },
-        last_targets: None.into(),
         claims: Claims::default(),
         proofs: Proofs::default(),
         https: std::sync::OnceLock::new(),

@@ -23,10 +23,10 @@ use crate::event::Event;
 use crate::evidence::Reason;
 use crate::facts::Facts;
 use crate::facts::contacts::{Contact, Record};
+use crate::followers::Hearing;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, Head, QuietList, RequestId};
-use crate::roster::Hearing;
 use crate::time::Timestamp;
 use crate::view::reach;
 

@@ -1,4 +1,4 @@
-//! Passes what the node knows to the [roster](crate::roster), which decides what followers see.
+//! Passes what the node knows to the [roster](crate::followers::roster), which decides what followers see.
 
 use crate::event::Event;
 use crate::io::{Input, Output};
@@ -33,7 +33,7 @@ impl Node {
     /// Lets the roster see an input. The node's phase gets it afterwards.
     pub(super) fn show_to_roster(&mut self, input: &Input) {
         if let (Input::ProbeDone { probe, outcome }, Phase::InView(member)) = (input, &self.phase) {
-            self.roster.doubts.handle_probe_done(&member.facts, *probe, *outcome);
+            self.roster.handle_probe_done(&member.facts, *probe, *outcome);
         }
     }
 }

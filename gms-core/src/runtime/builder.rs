@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
+use crate::followers::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::member::{Endpoint, MemberId, is_name};
 use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 use crate::model::token::Token;
@@ -32,7 +33,6 @@ use crate::runtime::token_file::TokenFile;
 use crate::runtime::trace::{TraceSink, Tracer};
 use crate::seeds::join::{Join, parse_join};
 use crate::seeds::{SeedList, SeedName};
-use crate::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::transport::Transport;
 
 /// How long to wait for the transport to close after the event loop has panicked.

@@ -33,6 +33,7 @@ use crate::clock;
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
+use crate::followers::list::MemberList;
 use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::membership::former_members::calls_another;
@@ -47,7 +48,6 @@ use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
 use crate::runtime::host_name::FollowedName;
 use crate::runtime::member_log::MemberLog;
-use crate::runtime::members::MemberList;
 use crate::runtime::network::Network;
 use crate::runtime::overheard::Overheard;
 use crate::runtime::priority::SeedPriority;
@@ -542,7 +542,9 @@ impl Driver {
 
     fn list_members(&self, published: &Published) {
         let shown = &self.engine.node().roster.shown;
-        self.members.send_if_modified(|list| list.take(published.view.as_ref(), published.state, shown));
+        self.members.send_if_modified(|list| {
+            list.take(clock::now(), published.view.as_ref(), published.state, shown)
+        });
         self.events.publish_quiet(&self.members.borrow());
     }
 

@@ -19,9 +19,10 @@ use tokio::sync::watch;
 use crate::clock;
 use crate::event::{Event, ViewChange};
 use crate::evidence::Reason;
+use crate::followers::list::MemberList;
 use crate::member::MemberId;
 use crate::runtime::followers::{Followers, Following};
-use crate::runtime::members::{MemberChange, MemberList, MemberStream};
+use crate::runtime::members::{MemberChange, MemberStream};
 use crate::runtime::quiet_log::QuietLog;
 use crate::view::View;
 

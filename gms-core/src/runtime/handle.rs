@@ -188,10 +188,6 @@ impl Gms {
         self.inner.shared.members_only
     }
 
-    pub(crate) fn last_current_view(&self) -> Option<Arc<View>> {
-        self.inner.shared.last_current.load_full()
-    }
-
     /// Returns the member that owns the [shard of `key`](View::shard_of) in `group`. Never blocks.
     ///
     /// Returns `None` while the shard has no owner, or this member has no lease. Use it to route

@@ -7,28 +7,16 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use tokio::sync::watch;
 
-use crate::clock;
-use crate::event::{State, ViewChange};
-use crate::evidence::{Evidence, Verdict};
+use crate::followers::list::{Departure, MemberList};
 use crate::member::{Member, MemberId};
-use crate::roster::Shown;
 use crate::runtime::followers::{Followers, Following};
-use crate::serving::{Choice, Ledger};
 use crate::view::View;
-
-/// How many departures a reader may be behind before their reasons are lost.
-const DEPARTURES_MAX: usize = 1024;
-/// For how many pools the serving list is cached.
-const CACHED_POOLS_MAX: usize = 32;
-
-/// The tags of each pool, with its serving list.
-type Choices = Vec<(Vec<(String, String)>, Choice)>;
 
 /// One change to the member list, from a [`MemberStream`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,138 +40,6 @@ pub enum MemberChange {
     /// This member is no longer [`Quiet`](Self::Quiet). A removed member is never heard again.
     /// A reader whose member hears nobody gets this too, because the fault is probably its own.
     HeardAgain(Arc<Member>),
-}
-
-/// Why a member was [removed](MemberChange::Removed) from the list.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Departure {
-    /// It left gracefully.
-    Left,
-    /// The failure detector removed it, on this evidence.
-    Crashed(Arc<Evidence>),
-    /// An operator removed it, for this reason.
-    Expelled(String),
-    /// The reader's own member is out of the cluster, so its list is empty. The other member may
-    /// well be alive.
-    NotInCluster,
-    /// The reader's member missed the view that removed it, or the reader is over 1024 departures
-    /// behind.
-    Unknown,
-}
-
-/// What the event loop publishes for member streams.
-#[derive(Clone, Debug, Default)]
-pub(super) struct MemberList {
-    pub(super) view: Option<Arc<View>>,
-    is_stale: bool,
-    /// Whether this member is leaving. Its change wakes no reader.
-    pub(super) is_leaving: bool,
-    /// The newest comes first.
-    departures: Arc<VecDeque<(MemberId, Departure)>>,
-    /// The quiet members of `view`.
-    pub(super) quiet: Vec<MemberId>,
-    /// Who serves, by the last view that was current.
-    pub(super) ledger: Option<Ledger>,
-    pub(super) shown: Arc<Shown>,
-    /// The results of `choose` for this `ledger` and these `departures`. An old member has a thousand
-    /// entries in both, which each request would otherwise read. Only readers take the lock.
-    choices: Arc<Mutex<Choices>>,
-}
-
-impl MemberList {
-    /// Remembers why members went. Call it before [`take`](Self::take) removes them.
-    pub(super) fn record_departures(&mut self, change: &ViewChange) {
-        let left = change.left.iter().map(|it| (it.id, Departure::Left));
-        let crashed =
-            change.crashed.iter().map(|it| (it.member.id, Departure::Crashed(Arc::clone(&it.evidence))));
-        let expelled =
-            change.expelled.iter().map(|it| (it.member.id, Departure::Expelled(it.reason.clone())));
-        for departure in left.chain(crashed).chain(expelled) {
-            let departures = Arc::make_mut(&mut self.departures);
-            departures.truncate(DEPARTURES_MAX - 1);
-            departures.push_front(departure);
-            self.choices = Arc::default();
-        }
-    }
-
-    /// Takes over the member's view, state and roster. Returns whether the list has changed.
-    pub(super) fn take(&mut self, view: Option<&Arc<View>>, state: State, shown: &Arc<Shown>) -> bool {
-        self.is_leaving = state == State::Leaving;
-        let is_stale = match state {
-            State::Isolated => true,
-            State::Member => false,
-            State::Joining | State::Excluded if self.view.is_some() && view.is_none() => true,
-            // A stale list also stays so in a new cluster's grace period, while the others rejoin.
-            _ => self.is_stale,
-        };
-        let has_changed = is_stale != self.is_stale
-            || !Arc::ptr_eq(shown, &self.shown)
-            || view.map(Arc::as_ptr) != self.view.as_ref().map(Arc::as_ptr);
-        if has_changed {
-            (self.view, self.is_stale, self.shown) = (view.cloned(), is_stale, Arc::clone(shown));
-            self.quiet =
-                shown.quiet.iter().copied().filter(|id| view.is_some_and(|view| view.contains(id))).collect();
-            self.update_ledger();
-        }
-        has_changed
-    }
-
-    pub(super) const fn is_outdated(&self) -> bool {
-        self.is_stale || self.view.is_none()
-    }
-
-    fn update_ledger(&mut self) {
-        let view =
-            if self.is_outdated() { self.ledger.as_ref().map(|it| &it.view) } else { self.view.as_ref() };
-        if let Some(view) = self.shown.list.as_ref().or(view).cloned() {
-            self.note_services(view);
-        }
-    }
-
-    pub(super) fn note_services(&mut self, view: Arc<View>) {
-        let now = clock::now();
-        let mut ledger = self.ledger.take().unwrap_or_else(|| Ledger::new(now, Arc::clone(&view)));
-        let quiet = self.quiet_in(&view, &ledger.quiet);
-        if !Arc::ptr_eq(&view, &ledger.view) || quiet != ledger.quiet {
-            self.choices = Arc::default();
-        }
-        ledger.observe(now, view, quiet);
-        self.ledger = Some(ledger);
-    }
-
-    /// Returns the quiet members of a view that may be an earlier one. The early warning needs no
-    /// majority, but it covers only this member's present list. Others stay as they were `before`.
-    fn quiet_in(&self, kept: &View, before: &[MemberId]) -> Vec<MemberId> {
-        let covered = self.view.as_ref().map(|view| self.shown.list.as_ref().unwrap_or(view));
-        let is_covered = |id: &&MemberId| covered.is_some_and(|view| view.contains(id));
-        let quiet =
-            before.iter().filter(|id| !is_covered(id)).chain(self.shown.quiet.iter().filter(is_covered));
-        quiet.filter(|id| kept.contains(id)).copied().collect()
-    }
-
-    /// Applies the serving rule. Returns `None` before the first view.
-    pub(super) fn choose(&self, tags: &[(String, String)], listed: &[u32]) -> Option<Choice> {
-        let mut choices = self.choices.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, choice)) = choices.iter().find(|(pool, _)| pool.as_slice() == tags) {
-            return Some(choice.clone());
-        }
-        let is_silent =
-            |why: &Departure| matches!(why, Departure::Crashed(it) if it.verdict == Verdict::Silent);
-        let silent: Vec<_> =
-            self.departures.iter().filter(|(_, why)| is_silent(why)).map(|it| it.0).collect();
-        let choice = self.ledger.as_ref()?.choose(clock::now(), tags, listed, &silent);
-        // While no member serves, the answer also depends on the time and on the follower.
-        if !choice.members.is_empty() && choice.warning.is_none() && choices.len() < CACHED_POOLS_MAX {
-            choices.push((tags.to_vec(), choice.clone()));
-        }
-        Some(choice)
-    }
-
-    pub(super) fn departure(&self, member: MemberId) -> Departure {
-        let unrecorded = if self.view.is_some() { Departure::Unknown } else { Departure::NotInCluster };
-        self.departures.iter().find(|(id, _)| *id == member).map_or(unrecorded, |(_, why)| why.clone())
-    }
 }
 
 /// The changes to the member list, from [`Gms::watch_members`](crate::Gms::watch_members). Call
@@ -274,9 +130,12 @@ impl MemberStream {
         if self.keeps_last && (list.is_stale || (list.view.is_none() && self.known.view.is_some())) {
             let quiet =
                 self.known.view.iter().flat_map(|kept| list.quiet_in(kept, &self.known.quiet)).collect();
-            list = MemberList { is_stale: true, quiet, ..self.known.clone() };
+            list = self.known.clone();
+            list.is_stale = true;
+            list.quiet = quiet;
         } else if self.keeps_last && list.view.is_some() && list.shown.list.is_some() {
-            (list.view, list.quiet) = (list.shown.list.clone(), list.shown.quiet.clone());
+            list.view.clone_from(&list.shown.list);
+            list.quiet.clone_from(&list.shown.quiet);
         }
         // The reader must know this before it acts on the changes.
         if list.is_stale && !self.known.is_stale {
@@ -337,7 +196,7 @@ impl Stream for MemberStream {
             let mut lists = ready!(waiting.as_mut().poll(context));
             let list = match &mut lists {
                 Some(lists) => lists.borrow_and_update().clone(),
-                None => MemberList { view: None, quiet: Vec::new(), ..self.known.clone() },
+                None => self.known.emptied(),
             };
             self.move_to(list);
             self.waiting = lists.map(wait);

@@ -5,11 +5,11 @@
 use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
+use crate::followers::serving::Service;
 use crate::member::MemberId;
 use crate::model::small_map::SmallMap;
 use crate::runtime::measures::Histogram;
 use crate::runtime::stats::{Counters, Stats};
-use crate::serving::Service;
 use crate::view::View;
 
 mod jobs;

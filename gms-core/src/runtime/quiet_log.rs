@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::clock;
+use crate::followers::list::{Departure, MemberList};
+use crate::followers::serving::{Ledger, Service};
 use crate::member::{Member, MemberId};
-use crate::runtime::members::{Departure, MemberList};
-use crate::serving::{Ledger, Service};
 use crate::time::Timestamp;
 
 /// How many warnings of one peer get lines, before it counts as flapping.
@@ -245,7 +245,7 @@ fn span(time: Duration) -> String {
 mod tests {
     use super::*;
     use crate::event::State;
-    use crate::roster::Shown;
+    use crate::followers::Shown;
     use crate::testing::{addr, at, id, leave, timing, view_with};
     use crate::view::View;
 
@@ -272,7 +272,7 @@ mod tests {
         fn step(&mut self, ms: u64, quiet: &[u8]) -> Vec<String> {
             let quiet = quiet.iter().copied().map(id).collect();
             let shown = Shown { quiet, distrusted: self.distrusted.clone(), ..Shown::default() };
-            self.list.take(Some(&self.view), self.state, &Arc::new(shown));
+            self.list.take(at(ms), Some(&self.view), self.state, &Arc::new(shown));
             let lines = self.log.step(at(ms), &self.list);
             lines.into_iter().map(|(Line::Warn(text) | Line::Info(text))| text).collect()
         }

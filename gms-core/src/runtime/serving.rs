@@ -1,6 +1,6 @@
 //! The members that should get requests, as whole lists, and this member's own health.
 //!
-//! The module `serving` has the rule. It runs in the reader's task, and only after a change, so a
+//! The module `followers::serving` has the rule. It runs in the reader's task, and only after a change, so a
 //! router can ask for each request.
 
 use std::future::poll_fn;
@@ -14,14 +14,14 @@ use futures_core::Stream;
 
 use crate::clock;
 use crate::event::status::PeerReport;
+use crate::followers::list::MemberList;
+use crate::followers::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
 use crate::io::CommandError;
 use crate::member::Member;
-use crate::roster::Shown;
 use crate::runtime::alarm;
 use crate::runtime::followers::Following;
 use crate::runtime::handle::Gms;
 use crate::runtime::members::{Lists, NextLists};
-use crate::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -78,7 +78,7 @@ impl Pool {
         // The event loop needs the channel's lock, so work on a copy.
         let known = self.lists.borrow_and_update().clone();
         let listed: Vec<_> = self.list.members.iter().map(|it| service_key(it)).collect();
-        let Some(choice) = known.choose(&self.tags, &listed) else { return };
+        let Some(choice) = known.choose(self.chosen_at, &self.tags, &listed) else { return };
         self.is_awaited = choice.is_awaited;
         if !choice.is_awaited {
             self.list.members = choice.members.into();
@@ -214,13 +214,12 @@ impl Gms {
         tags: &[(String, String)],
         listed: &[u32],
     ) -> Choice {
-        let mut known = self.parts().0.members.borrow().clone();
+        let mut known = self.member_list();
         // The caller's view may be a step ahead of the published one, or behind it.
-        known.note_services(view);
-        let mut choice = known.choose(tags, listed).unwrap_or_default();
-        if let Some(ledger) = known.ledger.filter(|_| known.shown.partial.is_some()) {
-            ledger.spare_follower(&self.me().id, listed, &mut choice);
-        }
+        known.note_services(clock::now(), view);
+        let choices = &self.parts().0.choices;
+        let mut choice = choices.lock().unwrap_or_else(PoisonError::into_inner).choose(&known, tags, listed);
+        known.spare_follower(&self.me().id, listed, &mut choice);
         choice
     }
 
@@ -236,7 +235,7 @@ impl Gms {
         self.parts().0.members.borrow().ledger.as_ref().is_some_and(|it| it.was_held_for(joiner))
     }
 
-    pub(crate) fn shown(&self) -> Arc<Shown> {
-        Arc::clone(&self.parts().0.members.borrow().shown)
+    pub(crate) fn member_list(&self) -> MemberList {
+        self.parts().0.members.borrow().clone()
     }
 }

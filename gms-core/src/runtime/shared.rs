@@ -20,16 +20,17 @@ use crate::event::hints::AdvertiseHint;
 use crate::event::status::PeerReport;
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
+use crate::followers::list::MemberList;
 use crate::member::{Member, MemberId};
 use crate::membership::replicas::report::ReplicaReport;
 use crate::model::token::Token;
 use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
+use crate::runtime::choices::Choices;
 use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::followers::Followers;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
-use crate::runtime::members::MemberList;
 use crate::runtime::stats::{Counters, Stats};
 use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
@@ -101,8 +102,7 @@ pub(super) struct Shared {
     pub(super) members_only: bool,
     /// Whether the application has called `set_health`.
     pub(super) sets_health: AtomicBool,
-    /// The view with which the member last left the state `Member`.
-    pub(super) last_current: ArcSwapOption<View>,
+    pub(super) choices: Mutex<Choices>,
     names: Mutex<Names>,
     pub(super) counters: Counters,
     pub(super) kill_timer: KillTimer,
@@ -140,7 +140,7 @@ impl Shared {
             advertise_hint: ArcSwapOption::empty(),
             members_only,
             sets_health: AtomicBool::new(false),
-            last_current: ArcSwapOption::empty(),
+            choices: Mutex::default(),
             names: Mutex::default(),
             counters: Counters::default(),
             kill_timer: KillTimer::default(),
@@ -158,9 +158,6 @@ impl Shared {
         let is_awaited = new.stopped.is_some()
             || new.view.is_some() != old.view.is_some()
             || new.lease_id() != old.lease_id();
-        if old.state == State::Member && new.state != State::Member {
-            self.last_current.store(old.view.clone());
-        }
         drop(old);
         self.kill_timer.follow(new.lease_window());
         self.published.store(Arc::new(new));

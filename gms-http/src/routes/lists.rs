@@ -88,8 +88,11 @@ async fn wait(
 /// Returns the view as followers get it, with the members that are held for them, and its records.
 pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
     let local = app.present_state().await?;
-    let (mut view, shown) = (local.view, app.control.shown());
-    if !view.members_only && shown.list.is_none() || local.status.view.is_none() {
+    let mut view = local.view;
+    let known = app.control.member_list();
+    let shown = known.shown();
+    let has_own_list = view.members_only || shown.list.is_some();
+    if !has_own_list || local.status.view.is_none() {
         return Ok((view, local.status.view));
     }
     // The status may be a step ahead of the roster, and lack members that are about to be held.

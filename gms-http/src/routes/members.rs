@@ -35,8 +35,8 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
     if call.app.withholds_list() {
         return Err(unknown("this member has changed clusters"));
     }
-    let (shown, mut quiet) = (call.app.control.shown(), call.app.control.quiet_members());
-    quiet.extend(&shown.quiet);
+    let known = call.app.control.member_list();
+    let shown = known.shown();
     let held = || {
         let list = shown.list.as_ref()?;
         Some(held_row(list, list.members().iter().find(|it| it.member.name == call.name)?))
@@ -46,7 +46,7 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
         Err(problem) => held().ok_or(problem)?,
     };
     member.stale = Some(status.is_stale());
-    convert::mark_quiet(std::slice::from_mut(&mut member), &quiet);
+    convert::mark_quiet(std::slice::from_mut(&mut member), &shown.quiet);
     Ok(member)
 }
 

@@ -3,7 +3,6 @@
 //! Status and metrics combine this member's state with a *survey*, the health reports of other members.
 
 use std::net::SocketAddr;
-use std::sync::PoisonError;
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, header};
@@ -104,20 +103,14 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         );
         target
     };
-    let shown = app.control.shown();
+    let list = app.control.member_list();
+    let shown = list.shown();
     if shown.partial.is_some() && head.headers.contains_key(DISCOVERY_HEADER) {
         return Err(unknown(gms_core::internal::PARTIAL));
     }
-    // The last view that was known to be current.
-    let mut last = app.last_targets.lock().unwrap_or_else(PoisonError::into_inner);
-    if shown.list.is_some() {
-        last.clone_from(&shown.list);
-    } else if status.state == State::Member {
-        last.clone_from(&status.view);
-    } else if let Some(view) = app.control.last_current_view() {
-        // No request may have come while that list was current.
-        *last = Some(view);
-    }
+    // The status may be a step ahead of the list.
+    let is_current = status.state == State::Member && shown.list.is_none();
+    let last = if is_current { status.view.as_ref() } else { list.last_current() };
     // Programs read the targets as soon as their member has joined. Only Prometheus waits for a new cluster to fill.
     let takes_partial = status.state == State::Resting && !head.headers.contains_key(DISCOVERY_HEADER);
     if last.is_none() && status.state != State::Isolated && !takes_partial {

@@ -24,17 +24,18 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
     let name = row.map_or(name, |row| row.member.name.clone());
     let doubted = row.filter(|row| row.status != MemberStatus::Alive);
+    let known = app.control.member_list();
     let now = Now {
         me: &status.me.name,
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
-        service: row.map(|row| Service::of(&row.member, &app.control.quiet_members())),
+        service: row.map(|row| Service::of(&row.member, known.quiet())),
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
-            allow_for_own_cut(&mut story, &app.control.shown());
+            allow_for_own_cut(&mut story, known.shown());
             if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
                 story.summary += &format!(" {}", note.what);
             }

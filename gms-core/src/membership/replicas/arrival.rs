@@ -2,7 +2,7 @@
 //!
 //! The members of a cluster that ends join the next one by one. A follower of the first would see
 //! all others vanish, and a load balancer would drop them. So a member *holds* back: it calls its list
-//! outdated until its former members are there. A members-only cluster has the [roster](crate::roster) for that.
+//! outdated until its former members are there. A members-only cluster has the [roster](crate::followers::roster) for that.
 //!
 //! A cluster may also fall apart before it meets the older one. So each joiner names the last cluster
 //! in which it had a lease. That tells the members of both sides of a reunion, and of tokens to exceed.

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use crate::config::MEMBERS_MAX;
 use crate::event::{SeedAnswer, ViewChange};
 use crate::facts::Facts;
+use crate::followers::roster::left_as_planned;
 use crate::member::{Member, canonical};
-use crate::roster::left_as_planned;
 use crate::time::Timestamp;
 use crate::view::View;
 

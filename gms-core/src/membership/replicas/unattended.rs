@@ -6,7 +6,7 @@
 //! Replicas take turns by address, so that one founds and the others join.
 //!
 //! A replica that is cut off founds too. So do listed replicas that all restart at once, beside a
-//! cluster that `--join` omits. The [roster](crate::roster) keeps the missing members for their followers.
+//! cluster that `--join` omits. The [roster](crate::followers::roster) keeps the missing members for their followers.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
 use crate::event::{Event, StopReason};
+use crate::followers::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::{Member, MemberId, RecordFault, TAGS_MAX};
 use crate::message::NoteBody;
@@ -21,7 +22,6 @@ use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;
 use crate::seeds::{BootstrapError, SeedChangeRefusal};
-use crate::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::time::Timestamp;
 
 use super::Driver;

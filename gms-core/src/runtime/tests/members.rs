@@ -11,16 +11,16 @@ use tokio::sync::watch;
 use super::cluster::{builder, start};
 use super::*;
 use crate::event::{ExclusionCause, ViewChange};
+use crate::followers::list::MemberList;
+use crate::followers::serving::{HEALTH_TAG, Service};
 use crate::member::RecordFault;
 use crate::runtime::events::EventSink;
-use crate::runtime::members::MemberList;
 use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
-use crate::serving::{HEALTH_TAG, Service};
 use crate::transport::Transport;
 
 impl MemberList {
     pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
-        self.take(view, state, &Arc::clone(&self.shown))
+        self.take(crate::clock::now(), view, state, &Arc::clone(&self.shown))
     }
 
     pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
@@ -29,7 +29,7 @@ impl MemberList {
         quiet.retain(|id| *id != member);
         quiet.extend(is_quiet.then_some(member));
         // This state leaves the list as stale or current as it was.
-        self.take(self.view.clone().as_ref(), State::Resting, &shown);
+        self.take(crate::clock::now(), self.view.clone().as_ref(), State::Resting, &shown);
     }
 }
 

@@ -110,7 +110,7 @@ async fn a_vote_moves_while_jobs_still_stop() {
 
 #[gms_lab::test]
 async fn a_cancelled_shutdown_only_drains() {
-    use crate::serving::Service;
+    use crate::followers::serving::Service;
     let network = MemoryNetwork::new();
     let gms = start(&network, 0, replica(0, &[0]).voters(1).trust_dns(Duration::ZERO)).await;
     let mut role = gms.role("job").unwrap();

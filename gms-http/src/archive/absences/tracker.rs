@@ -6,7 +6,7 @@
 use std::sync::{Arc, PoisonError};
 
 use gms_core::event::{Event, ViewChange};
-use gms_core::internal::{Service, peek_quiet_members, records_apart_from, shown, was_held_for};
+use gms_core::internal::{Service, member_list, records_apart_from, was_held_for};
 use gms_core::{Gms, Member, MemberId, StampedEvent, View};
 use jiff::Timestamp;
 
@@ -46,7 +46,9 @@ impl Tracker {
                     return;
                 };
                 let state = match self.state_of(member) {
-                    State::Serving if shown(gms).distrusted.contains(&member.id) => State::Unheard,
+                    State::Serving if member_list(gms).shown().distrusted.contains(&member.id) => {
+                        State::Unheard
+                    }
                     state => state,
                 };
                 note(member, state, false);
@@ -63,8 +65,8 @@ impl Tracker {
         self.quiet.retain(|id| view.contains(id));
         if has_gap {
             // An exclusion ends all warnings without an event.
-            let quiet = peek_quiet_members(gms);
-            self.quiet.retain(|id| quiet.contains(id));
+            let list = member_list(gms);
+            self.quiet.retain(|id| list.quiet().contains(id));
         }
         for departed in change.departed() {
             let Some(member) = before.as_ref().and_then(|it| it.member(&departed.id)) else { continue };

@@ -1,4 +1,4 @@
-//! Decides which members should get requests now.
+//! Who serves? Decides which of the listed members should get requests now.
 //!
 //! A *pool* is the members with certain tags. One of them *serves* unless an order or advice stands
 //! against it. The orders are a drain and a shutdown, and they always hold. The advice is the early

@@ -1,16 +1,14 @@
-//! Decides what a member shows its *followers*, such as load balancers: who is listed, and who is quiet.
+//! Who is listed? The view's members, and those that it has lost without a sure reason.
 //!
-//! That is usually the view and its early warnings. The hard case is that many peers fall silent
-//! together. They may be dead, or this member may be cut off, and it can't tell which. A members-only
-//! cluster goes on without them either way. So the roster *holds* them in the list for a while, marked
-//! quiet, and lets all other changes pass. It also holds those that are just changing clusters.
+//! The hard case is that many peers fall silent together. They may be dead, or this member may be cut off,
+//! and it can't tell which. A members-only cluster goes on without them either way. So the roster *holds*
+//! them in the list for a while, marked quiet, and lets all other changes pass. It also holds those that
+//! are just changing clusters.
 //!
 //! A cluster with jobs has one true list, so it needs less. When a cut heals, the members of the minority
 //! rejoin one by one. Each holds the others for as long as they answer.
 //!
-//! The roster outlives the member's incarnations. No vote or removal depends on it. T is the member timeout.
-
-mod doubts;
+//! The roster outlives the member's incarnations. T is the member timeout.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,34 +17,20 @@ use crate::config::MEMBERS_MAX;
 use crate::event::ViewChange;
 use crate::evidence::{ProbeOutcome, Verdict};
 use crate::facts::Facts;
+use crate::io::ProbeId;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId, canonical};
 use crate::time::Timestamp;
 use crate::view::{View, ViewMember};
 
-pub(crate) use doubts::Hearing;
-use doubts::{Doubts, Sign};
+use super::doubts::{Doubts, Sign};
+use super::quiet::Distrust;
+use super::{Hearing, Shown};
 
 /// For how many T a member allows for being cut off.
 const CUT_OFF: u32 = 12;
 /// How many T a former member may take to follow into this cluster.
 const FOLLOWS: u32 = 6;
-
-/// What a member shows its followers.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Shown {
-    /// The last view with the held members at its end. With jobs, it is set only around an outage.
-    pub list: Option<Arc<View>>,
-    /// The quiet members, sorted.
-    pub quiet: Vec<MemberId>,
-    /// The members with a warning, if this member heard nobody when the list last changed. If one of them
-    /// is not quiet, that is no sign of life.
-    pub distrusted: Vec<MemberId>,
-    /// Set while the process may have started behind a cut, so that a follower may know more members.
-    /// It is the id of the first incarnation, by which a follower recognises this process's lists.
-    pub partial: Option<MemberId>,
-}
 
 /// A listed member that the view lacks.
 #[derive(Debug)]
@@ -65,7 +49,8 @@ struct Held {
 pub(crate) struct Roster {
     /// Each change makes a new value, so readers compare only the pointer.
     pub(crate) shown: Arc<Shown>,
-    pub(crate) doubts: Doubts,
+    doubts: Doubts,
+    distrust: Distrust,
     /// The last view. With jobs, it is that of a cluster in which this process has had a lease.
     view: Option<Arc<View>>,
     held: Vec<Held>,
@@ -88,36 +73,65 @@ impl Roster {
         changes: &[&ViewChange],
         out: &mut Outbox,
     ) {
-        let is_new = (facts.is_members_only || self.view.is_some()) && self.follow_view(facts, changes);
-        let count = self.held.len();
-        self.doubts.update(facts, hearing);
-        for held in self.held.iter().filter(|it| facts.now >= it.expected_until) {
-            // Stop waiting for a probe result: without one, it counts as silent.
-            self.doubts.give_up(facts.now, &held.row.member.id);
-        }
+        let follows_views = facts.is_members_only || self.view.is_some();
+        let is_new_view = follows_views && self.follow_view(facts, changes);
+        self.update_doubts(facts, hearing);
+
+        let held_before = self.held.len();
         if facts.is_members_only {
             self.release(facts)
         } else {
             self.release_unless_answering(facts)
         }
+        let members_changed = is_new_view || self.held.len() != held_before;
+        let list = self.list(facts, members_changed);
+
+        let distrusts_lists = facts.now < self.distrust.lists_until;
+        self.doubts.probe(facts, hearing, distrusts_lists, list.as_ref().unwrap_or(&facts.view), out);
+        self.show(facts, hearing, list);
+    }
+
+    /// Handles the outcome of any probe, and ignores those of other rules.
+    pub(crate) fn handle_probe_done(&mut self, facts: &Facts, probe: ProbeId, outcome: ProbeOutcome) {
+        self.doubts.handle_probe_done(facts, probe, outcome);
+    }
+
+    fn update_doubts(&mut self, facts: &Facts, hearing: &Hearing<'_>) {
+        self.distrust.judge_lists(facts, hearing);
+        self.doubts.update(facts, hearing, self.distrust.lists_until);
+        self.distrust.judge_warnings(facts, hearing, &self.doubts);
+        for held in self.held.iter().filter(|it| facts.now >= it.expected_until) {
+            self.doubts.assume_silent(facts.now, &held.row.member.id);
+        }
+    }
+
+    /// Returns the value of [`Shown::list`]. It stays the same pointer while its members do.
+    fn list(&self, facts: &Facts, members_changed: bool) -> Option<Arc<View>> {
         // Readers may see a view before the roster does. So they go by this list from the start of an outage.
-        let has_list = facts.is_members_only || facts.now < self.heals_until || !self.held.is_empty();
-        let has_changed =
-            has_list != self.shown.list.is_some() || has_list && (is_new || count != self.held.len());
-        let list = if has_changed {
-            has_list.then(|| View::with_guests(&facts.view, self.held.iter().map(|it| &it.row)))
+        let needs_list = facts.is_members_only || facts.now < self.heals_until || !self.held.is_empty();
+        if !needs_list {
+            None
+        } else if members_changed || self.shown.list.is_none() {
+            Some(View::with_guests(&facts.view, self.held.iter().map(|it| &it.row)))
         } else {
             self.shown.list.clone()
-        };
-        self.doubts.probe(facts, hearing, list.as_ref().unwrap_or(&facts.view), out);
-        let quiet = self.doubts.quiet(facts, hearing);
+        }
+    }
+
+    /// Replaces `shown`, if followers would see a difference.
+    fn show(&mut self, facts: &Facts, hearing: &Hearing<'_>, list: Option<Arc<View>>) {
+        let quiet = self.distrust.quiet(facts.now, hearing, &self.doubts);
         self.partial.take_if(|(_, until)| facts.now >= *until);
         let partial = self.partial.map(|(id, _)| id);
-        if has_changed || quiet != self.shown.quiet || partial != self.shown.partial {
-            let distrusted =
-                hearing.warned.iter().copied().filter(|_| hearing.deaf_since.is_some()).collect();
-            self.shown = Arc::new(Shown { list, quiet, distrusted, partial });
+        let is_same_list = list.as_ref().map(Arc::as_ptr) == self.shown.list.as_ref().map(Arc::as_ptr);
+        if is_same_list && quiet == self.shown.quiet && partial == self.shown.partial {
+            return;
         }
+        let mut distrusted = Vec::new();
+        if hearing.deaf_since.is_some() {
+            distrusted.extend(hearing.warned);
+        }
+        self.shown = Arc::new(Shown { list, quiet, distrusted, partial });
     }
 
     /// Calls the list partial from a process's first view, until it `reaches_most` replicas.
@@ -161,54 +175,66 @@ impl Roster {
         self.held.iter().map(|it| &*it.row.member)
     }
 
-    /// Holds the members that went without a sure reason. Returns whether the view is new.
+    /// Moves on to the present view. Returns whether it is new.
     fn follow_view(&mut self, facts: &Facts, changes: &[&ViewChange]) -> bool {
-        let (now, view, timing) = (facts.now, &facts.view, facts.timing());
-        let Some(old) = self.view.replace(Arc::clone(view)) else { return true };
-        let is_same = Arc::ptr_eq(&old, view);
-        let has_rejoined = !is_same && !old.contains(&facts.me.id);
+        let Some(old) = self.view.replace(Arc::clone(&facts.view)) else { return true };
+        let is_new = !Arc::ptr_eq(&old, &facts.view);
+        let has_rejoined = is_new && !old.contains(&facts.me.id);
         if facts.isolated || has_rejoined {
-            self.heals_until = now + timing.removal_silence();
+            self.heals_until = facts.now + facts.timing().removal_silence();
         }
         if has_rejoined && !facts.is_members_only {
             // The roster is not updated between two incarnations, so it missed that part of the outage.
-            self.held.iter_mut().for_each(|it| it.since = now);
+            self.held.iter_mut().for_each(|it| it.since = facts.now);
         }
-        if is_same {
+        if !is_new {
             return false;
         }
-        let may_hold = facts.is_members_only || now < self.heals_until;
-        if !may_hold && self.held.is_empty() {
-            return true;
+        if old.cluster() != facts.view.cluster() {
+            self.settles_at = facts.now + facts.timing().member_timeout * FOLLOWS;
         }
-        if old.cluster() != view.cluster() {
-            self.settles_at = now + timing.member_timeout * FOLLOWS;
-        }
-        // In a reunion they were all alive a moment ago, and hundreds take a while.
-        let is_reunion = view.cluster().is_older_than(old.cluster());
-        let expected_until = if is_reunion { self.settles_at } else { now + timing.removal_silence() };
-        let size = old.len() + self.held.len();
-        for member in old.records_apart_from(view).filter(|it| may_hold && !view.contains(&it.id)) {
-            if let Some((sign, place)) = self.sign_of(now, member, changes).zip(old.place(&member.id)) {
-                self.doubts.hold(now, member.id, sign, size);
-                // It may seem silent only because it changed clusters before we did.
-                let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
-                let kept_until =
-                    if is_unconfirmed { now + timing.member_timeout } else { self.half_silent_until };
-                self.held.push(Held { row: old.at(place).clone(), since: now, expected_until, kept_until });
-            }
+        if facts.is_members_only || facts.now < self.heals_until {
+            self.hold_missing(facts, &old, changes);
         }
         if !self.held.is_empty() {
-            let names: BTreeSet<_> = view.records().map(|it| &it.name).collect();
-            let addresses: BTreeSet<_> = view.records().map(|it| canonical(it.endpoint.addr)).collect();
-            let is_back =
-                |it: &Member| names.contains(&it.name) || addresses.contains(&canonical(it.endpoint.addr));
-            let back = self.held.extract_if(.., |it| is_back(&it.row.member));
-            back.for_each(|it| self.doubts.forget(&it.row.member.id));
-            let excess = self.held.len().saturating_sub(MEMBERS_MAX);
-            self.held.drain(..excess).for_each(|it| self.doubts.forget(&it.row.member.id));
+            self.release_returned(&facts.view);
         }
         true
+    }
+
+    /// Holds the members of the `old` view that went without a sure reason.
+    fn hold_missing(&mut self, facts: &Facts, old: &View, changes: &[&ViewChange]) {
+        let now = facts.now;
+        // In a reunion they were all alive a moment ago, and hundreds take a while.
+        let is_reunion = facts.view.cluster().is_older_than(old.cluster());
+        let expected_until =
+            if is_reunion { self.settles_at } else { now + facts.timing().removal_silence() };
+        let size = old.len() + self.held.len();
+        for member in old.records_apart_from(&facts.view).filter(|it| !facts.view.contains(&it.id)) {
+            let Some(sign) = self.sign_of(now, member, changes) else { continue };
+            let Some(place) = old.place(&member.id) else { continue };
+            self.doubts.hold(now, member.id, sign, size);
+            // It may seem silent only because it changed clusters before we did.
+            let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
+            let kept_until =
+                if is_unconfirmed { now + facts.timing().member_timeout } else { self.half_silent_until };
+            self.held.push(Held { row: old.at(place).clone(), since: now, expected_until, kept_until });
+        }
+    }
+
+    /// Drops the held members whose name or address is in `view`, and the oldest if there are too many.
+    fn release_returned(&mut self, view: &View) {
+        let names: BTreeSet<_> = view.records().map(|it| &it.name).collect();
+        let addresses: BTreeSet<_> = view.records().map(|it| canonical(it.endpoint.addr)).collect();
+        let is_back =
+            |it: &Member| names.contains(&it.name) || addresses.contains(&canonical(it.endpoint.addr));
+        for held in self.held.extract_if(.., |it| is_back(&it.row.member)) {
+            self.doubts.forget(&held.row.member.id);
+        }
+        let excess = self.held.len().saturating_sub(MEMBERS_MAX);
+        for held in self.held.drain(..excess) {
+            self.doubts.forget(&held.row.member.id);
+        }
     }
 
     /// Returns what the departure of `member` says about it, or `None` if it is surely out.
@@ -258,7 +284,9 @@ impl Roster {
     /// [`Sign`] has stayed the same for [`CUT_OFF`] T if it fell with half, or else for [`FOLLOWS`] T.
     //= docs/protocol.md#rp-32
     fn release(&mut self, facts: &Facts) {
-        let (now, t, doubts) = (facts.now, facts.timing().member_timeout, &mut self.doubts);
+        let now = facts.now;
+        let t = facts.timing().member_timeout;
+        let doubts = &mut self.doubts;
         let size = facts.view.len() + self.held.len();
         let fallen = doubts.count_fallen(facts, size);
         if fallen * 2 >= size {

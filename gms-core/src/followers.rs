@@ -1,0 +1,71 @@
+//! Computes the list that a member gives its *followers*, such as load balancers.
+//!
+//! The view is too slow for them in one case, and too hasty in another. It keeps a lost host for over six
+//! seconds. And a member that was cut off gets a view without peers that work well. So three questions
+//! have their own answers:
+//!
+//! 1. Who is *listed*? The view's members, and those that went without a sure reason ([`roster`]).
+//! 2. Who is *quiet*? The listed members that we don't hear, unless the fault is ours ([`quiet`]).
+//!    Probes find out what has become of them ([`doubts`]).
+//! 3. Who *serves*? Those that are not quiet, drained or failing, with a fallback ([`serving`]).
+//!
+//! The node answers the first two, because they need the network, and publishes the result as [`Shown`].
+//! Its driver feeds that to a [`MemberList`](list::MemberList), from which readers get the third.
+//!
+//! No vote, lease or removal depends on this module. T is the member timeout.
+
+mod doubts;
+pub(crate) mod list;
+mod quiet;
+pub(crate) mod roster;
+pub(crate) mod serving;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::facts::Facts;
+use crate::member::MemberId;
+use crate::time::Timestamp;
+use crate::view::View;
+
+/// What the early warning knows of the view's members.
+#[derive(Debug)]
+pub(crate) struct Hearing<'a> {
+    pub(crate) warned: &'a BTreeSet<MemberId>,
+    /// The peers that this member finds silent itself. Other warnings come from the voters' lists.
+    pub(crate) silent: &'a BTreeSet<MemberId>,
+    /// The peers whose warning is near. Probing them now spares a restarted one that warning.
+    pub(crate) overdue: Vec<MemberId>,
+    /// The late peers that are past their first attempt. Packet loss often explains that.
+    pub(crate) late: Vec<MemberId>,
+    /// Since when no other host has been heard.
+    pub(crate) deaf_since: Option<Timestamp>,
+    pub(crate) is_followed: bool,
+}
+
+impl Hearing<'_> {
+    /// Whether all peers count as unheard. A member that hears nobody gives no warnings.
+    const fn misses_all(&self, facts: &Facts) -> bool {
+        self.deaf_since.is_some() && (facts.is_members_only || self.is_followed)
+    }
+
+    fn misses(&self, facts: &Facts, id: &MemberId) -> bool {
+        self.misses_all(facts) || self.warned.contains(id) || self.overdue.contains(id)
+    }
+}
+
+/// What a member shows its followers.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Shown {
+    /// The last view with the held members at its end. With jobs, it is set only around an outage.
+    pub list: Option<Arc<View>>,
+    /// The quiet members, sorted.
+    pub quiet: Vec<MemberId>,
+    /// The members with a warning, if this member heard nobody when the list last changed. If one of them
+    /// is not quiet, that is no sign of life.
+    pub distrusted: Vec<MemberId>,
+    /// Set while the process may have started behind a cut, so that a follower may know more members.
+    /// It is the id of the first incarnation, by which a follower recognises this process's lists.
+    pub partial: Option<MemberId>,
+}
