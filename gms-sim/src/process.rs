@@ -16,7 +16,7 @@ use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
-use gms_core::internal::{ReplicaSetup, shown_by};
+use gms_core::internal::{MemberList, ReplicaSetup};
 use gms_core::member::{Endpoint, Member, MemberId};
 use gms_core::protocol::input::CheckHandle;
 use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
@@ -73,6 +73,8 @@ struct Nap {
 pub struct Process {
     pub(crate) engine: Engine,
     pub(crate) member: Member,
+    /// What its followers read. This carries over to the next incarnation.
+    pub(crate) list: MemberList,
     pub(crate) host: Host,
     /// The offset of its port from the default port.
     pub(crate) slot: u16,
@@ -161,7 +163,8 @@ impl Process {
         let engine =
             self.engine.rejoin(self.clock.local(now), id, seed).expect("it has started with this setup");
         let wanted_since = if now == self.ended_at { self.wanted_since } else { now };
-        Self { born_at: self.born_at, wanted_since, ..Self::new(now, engine, self.clock) }
+        let list = std::mem::take(&mut self.list);
+        Self { born_at: self.born_at, wanted_since, list, ..Self::new(now, engine, self.clock) }
     }
 
     fn new(now: Timestamp, engine: Engine, clock: Clock) -> Self {
@@ -169,6 +172,7 @@ impl Process {
         Self {
             member: engine.record().clone(),
             engine,
+            list: MemberList::default(),
             host,
             slot: port - PORT,
             clock,
@@ -198,7 +202,7 @@ impl Process {
 
     /// The hosts that its followers get, each with whether it is quiet. `None` if it has no list.
     pub fn followed(&self) -> Option<BTreeMap<Host, bool>> {
-        let (view, shown) = (self.view()?, shown_by(&self.engine));
+        let (view, shown) = (self.view()?, self.list.shown());
         let row = |it: &Member| Some((host_of(it.endpoint.addr)?.0, shown.quiet.contains(&it.id)));
         shown.list.as_ref().unwrap_or(view).records().map(row).collect()
     }

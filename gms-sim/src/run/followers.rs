@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::event::State;
-use gms_core::internal::shown_by;
 
 use crate::coverage::DEADLINES;
 use crate::invariants::{PROGRESS, untrue_list};
@@ -93,8 +92,7 @@ fn lose(run: &mut Run<'_>, hosts: &[Host], rng: &mut Rng) -> Option<()> {
     followers.expect(run, t * RECOVERS, "the survivors", has_recovered)?;
 
     let host = hosts.iter().max()? + 1;
-    let drains =
-        |it: &Process| Some(shown_by(&it.engine).list.as_ref()?.by_name(&format!("m{host}"))?.drains);
+    let drains = |it: &Process| Some(it.list.shown().list.as_ref()?.by_name(&format!("m{host}"))?.drains);
     run.world.start_changed(host, |setup| setup.replica.iter_mut().for_each(|it| it.voters = 0));
     followers.expect(run, t * 2, "an arrival", |it| drains(it) == Some(false))?;
     run.pass(t / 2)?;

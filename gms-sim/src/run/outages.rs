@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_core::event::State;
 
 use crate::coverage::DEADLINES;
 use crate::invariants::{PROGRESS, apart, untrue_list};
@@ -152,10 +151,7 @@ impl Site {
 }
 
 /// Returns the hosts that serve by the member on `host`, or `None` if its follower keeps an earlier list.
-fn serving(world: &World, host: Host) -> Option<BTreeSet<Host>> {
-    let process = &world.processes()[world.process_on(host)?];
-    if !matches!(process.engine.state(), State::Member | State::Isolated) {
-        return None;
-    }
-    Some(process.followed()?.into_iter().filter(|(_, is_quiet)| !is_quiet).map(|(host, _)| host).collect())
+fn serving(world: &World, host: Host) -> Option<&BTreeSet<Host>> {
+    let follower = world.follower(host);
+    follower.is_answered.then_some(&follower.hosts)
 }

@@ -64,6 +64,7 @@ impl World {
             streams: Streams::default(),
             watches: super::watches::Watches::default(),
             operator: super::operator::Operator::default(),
+            followers: BTreeMap::new(),
             queue: Queue::new(),
             plans: 0,
             claimants: Vec::new(),

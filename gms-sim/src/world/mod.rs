@@ -11,6 +11,7 @@
 mod arrive;
 mod clients;
 mod faults;
+mod followers;
 mod form;
 mod joins;
 mod operator;
@@ -151,6 +152,7 @@ pub struct World {
     streams: Streams,
     watches: Watches,
     operator: Operator,
+    followers: BTreeMap<Host, followers::Follower>,
     queue: Queue<Item>,
     plans: u64,
     /// For each claim, by its id: the client that made it.
@@ -332,7 +334,7 @@ impl World {
         let process = &mut self.processes[index];
         let has_claims = !self.truth.clients.is_empty()
             || self.scenario.roles + self.scenario.shards + self.added_roles > 0;
-        if has_claims || process.replica().is_some() {
+        if has_claims || process.replica().is_some() || self.followers.contains_key(&process.host) {
             process.engine.advance(process.clock.local(self.now));
             self.answer_orders(index);
         }
@@ -344,10 +346,14 @@ impl World {
         let (local, mut outputs) = (self.processes[index].clock.local(self.now), 0);
         while let Some(output) = self.processes[index].engine.poll_output(local) {
             outputs += usize::from(!matches!(output, Output::Claim(..)));
+            if let Output::Event(Event::ViewInstalled(change)) = &output {
+                self.processes[index].list.record_departures(change);
+            }
             self.show_output(index, &output);
             self.carry(index, output);
         }
         self.resolve_names(index);
+        self.publish_list(index);
         self.observe(|observer, look| observer.handled(look, index, outputs));
     }
 

@@ -219,14 +219,6 @@ impl World {
         self.launch(host, slot, join, |_| {});
     }
 
-    /// Tells the member on `host` that a program follows its list, as a load balancer does.
-    #[doc(hidden)]
-    pub fn follow_list_on(&mut self, host: Host) {
-        let index = self.process_on(host).expect("a member runs there");
-        let process = &mut self.processes[index];
-        process.engine.handle(process.clock.local(self.now), Input::Update(Update::Followed(true)));
-    }
-
     /// Starts a process with settings that no scenario can name.
     #[doc(hidden)]
     pub fn start_changed(&mut self, host: Host, change: impl FnOnce(&mut Setup)) {
@@ -254,6 +246,7 @@ impl World {
         change(&mut setup);
         let process = Process::start(self.now, setup, clock, &mut self.rng);
         let index = self.begin(process);
+        self.greet_follower(index);
         self.take_roles(index);
         self.start_unit(host);
         if self.processes[index].replica().is_some() {
