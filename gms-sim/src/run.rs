@@ -4,13 +4,14 @@
 //! the scenario:
 //!
 //! - A *day* has a stopwatch among its faults. A healed majority must make progress (`recovery`),
-//!   and then single faults must take their promised times (`stopwatch`, `rows`, `outages`).
+//!   and then single faults must take their promised times (`stopwatch`, `rows`, `outages`, `backends`).
 //! - Where several clusters may work at once, they must become one after the healing (`reunion`).
 //!   Its single faults follow, or with members only, the deadlines of followers (`followers`).
 //! - Where hosts have their own `--join`, status must show a second cluster (`settings`).
 //! - Any other scenario may end with *healing*, which repairs everything. All live members must
 //!   then form one cluster within the scenario's `heal_for`.
 
+mod backends;
 mod followers;
 mod outages;
 mod racks;
@@ -33,6 +34,7 @@ use crate::scenario::{Row, Scenario, ScenarioError};
 use crate::world::World;
 
 pub use crate::world::EVENTS_PER_LOOK;
+pub(crate) use backends::ROWS as BACKEND_ROWS;
 
 /// For how many member timeouts a healed cluster keeps running, to show that it stays stable.
 const WATCHED_FOR: u32 = 10;
@@ -155,9 +157,12 @@ impl Run<'_> {
     fn time_faults(&mut self) -> Option<()> {
         let (mut rows, mut rng) = (self.world.scenario().rows(), Rng::with_seed(self.world.scenario().seed));
         if self.world.scenario().is_members_only() {
-            followers::judge(self)?;
+            let is_about_backends = |row: &Option<Row>| row.is_some_and(|it| BACKEND_ROWS.contains(&it));
+            if !rows.iter().any(is_about_backends) {
+                followers::judge(self)?;
+            }
             // The other rows need roles, or a cluster that can't split.
-            rows.retain(|row| *row == Some(Row::ZoneOutages));
+            rows.retain(|row| *row == Some(Row::ZoneOutages) || is_about_backends(row));
         }
         rows.into_iter().try_for_each(|row| rows::play(self, row, rng.fork()))
     }

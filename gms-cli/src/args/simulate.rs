@@ -137,7 +137,7 @@ pub(crate) struct ReadyArgs {
     /// Run random replicas that come and go, with faults of DNS and disks
     #[arg(long, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "published"], hide_short_help = true)]
     pub(crate) replicas: bool,
-    /// Run random days of one kind: mixed, large, maintenance, restarts, crontabs, racks, replicas, reunions, members-only, assumptions or settings
+    /// Run random days of one kind: mixed, large, maintenance, restarts, crontabs, racks, replicas, reunions, members-only, followers, assumptions or settings
     #[arg(long, value_name = "KIND", value_parser = kind_of_day, conflicts_with_all = ["WorldArgs", "FaultArgs", "scenario", "mixed", "crontabs", "replicas", "published"], hide_short_help = true)]
     pub(crate) days: Option<String>,
     /// Run a published scenario with its checks, such as r2-crashes-1000; `list` lists them

@@ -15,6 +15,7 @@
 mod clients;
 mod crontabs;
 mod day;
+mod followers;
 mod maintenance;
 mod racks;
 mod replicas;
@@ -55,6 +56,7 @@ pub const KINDS: &[(&str, Generator)] = &[
     ("replicas", replicas),
     ("reunions", replicas::reunions),
     ("members-only", replicas::members_only),
+    ("followers", followers::followers),
     ("assumptions", assumptions),
     ("settings", settings::settings),
 ];

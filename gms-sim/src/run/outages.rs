@@ -24,7 +24,7 @@ use super::Run;
 
 const ZONES: usize = 3;
 /// Within how many T of the healing all hosts serve: 12 s by default.
-const SERVES_AGAIN: f64 = 2.4;
+pub(super) const SERVES_AGAIN: f64 = 2.4;
 /// Within how many T a follower then drops a lost host: 4 s by default.
 const DROPS: f64 = 0.8;
 
@@ -41,13 +41,7 @@ struct Site {
 pub(super) fn judge(run: &mut Run<'_>, mut rng: Rng) -> Option<()> {
     let (began, t) = (run.world.now(), run.world.scenario().member_timeout);
     let mut site = Site::draw(run.world.heal_all(), t, &mut rng);
-    run.demand(PROGRESS, began, |world| {
-        if world.scenario().is_members_only() {
-            untrue_list(world.look())
-        } else {
-            apart(world.look(), &site.hosts)
-        }
-    })?;
+    settle(run, &site.hosts)?;
     site.followers().for_each(|host| run.world.follow_list_on(host));
     site.connect(run.world);
     run.pass(t.mul_f64(2.5 + rng.f64()))?;
@@ -71,6 +65,17 @@ pub(super) fn judge(run: &mut Run<'_>, mut rng: Rng) -> Option<()> {
     let Site { breaches, away, .. } = site;
     let text = breaches.into_values().reduce(|all, next| format!("{all}; {next}"));
     run.judge(DEADLINES, text.map(|text| format!("{text} (row zone-outages, zone {away:?})")))
+}
+
+/// Waits until the healed `hosts` are one cluster.
+pub(super) fn settle(run: &mut Run<'_>, hosts: &[Host]) -> Option<()> {
+    run.demand(PROGRESS, run.world.now(), |world| {
+        if world.scenario().is_members_only() {
+            untrue_list(world.look())
+        } else {
+            apart(world.look(), hosts)
+        }
+    })
 }
 
 impl Site {

@@ -14,9 +14,9 @@ use crate::replicas::Replicas;
 use crate::scenario::{Fault, Row};
 use crate::world::World;
 
-use super::Run;
 use super::stopwatch::Limit::{self, AtOnce, Timeouts};
 use super::stopwatch::Trial;
+use super::{BACKEND_ROWS, Run};
 
 /// The silence that a removal needs, and the wait for an owner that may still work.
 const R: Limit = Timeouts(1.25);
@@ -29,6 +29,9 @@ pub(super) fn play(run: &mut Run<'_>, wanted: Option<Row>, rng: Rng) -> Option<(
         return super::outages::judge(run, rng);
     } else if wanted == Some(Row::RackOutages) {
         return super::racks::judge(run, rng);
+    }
+    if let Some(row) = wanted.filter(|it| BACKEND_ROWS.contains(it)) {
+        return super::backends::judge(run, row, rng);
     }
     let mut trial = Trial::settle(run, rng)?;
     let rows = Row::VARIANTS.iter().filter(|row| wanted.is_none_or(|it| it == **row) && trial.fits(**row));
@@ -60,6 +63,7 @@ impl Trial<'_, '_> {
             Row::LoneSurvivor => self.voters.len() == 1,
             // These are played only by name.
             Row::ZoneOutages | Row::RackOutages => false,
+            _ if BACKEND_ROWS.contains(&row) => false,
             _ => true,
         }
     }
@@ -84,7 +88,7 @@ impl Trial<'_, '_> {
             Row::VotersRestart | Row::SchedulesWait => self.restart_voters(),
             Row::VoterWithoutTcp => self.restart_without_tcp(),
             Row::RepeatedRemoval => self.remove_repeatedly(),
-            Row::ZoneOutages | Row::RackOutages => unreachable!("it fits no trial"),
+            other => unreachable!("{other} fits no trial"),
         }
     }
 

@@ -40,6 +40,13 @@ pub enum Row {
     RepeatedRemoval,
     ZoneOutages,
     RackOutages,
+    LossyBackend,
+    DeafBackend,
+    MildLoss,
+    SharedLoss,
+    FlappingRack,
+    FailingChecks,
+    JointRestart,
 }
 
 /// A moment at which a crash does most harm, for [`Fault::CrashOn`](super::Fault::CrashOn).

@@ -35,7 +35,7 @@ fn sweep(kind: &str, seeds: u64, percent: u32) {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn mixed_days_pass() {
-    sweep("mixed", short_or_full(5, 250), 14);
+    sweep("mixed", short_or_full(5, 250), 12);
 }
 
 #[test]
@@ -82,6 +82,12 @@ fn days_of_reunions_pass() {
 #[ignore = "slow, so .ci/run runs it"]
 fn members_only_days_pass() {
     sweep("members-only", short_or_full(2, 100), 2);
+}
+
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+fn days_of_followers_pass() {
+    sweep("followers", short_or_full(6, 300), 2);
 }
 
 #[test]
