@@ -6,7 +6,8 @@
 //!
 //! 1. Who is *listed*? The view's members, and those that went without a sure reason ([`roster`]).
 //! 2. Who is *quiet*? The listed members that we don't hear, unless the fault is ours ([`quiet`]).
-//!    Probes find out what has become of them ([`doubts`]).
+//!    Probes find out what has become of them ([`doubts`]). A *gray* member, whose link is too poor for
+//!    requests, counts as quiet too.
 //! 3. Who *serves*? Those that are not quiet, drained or failing, with a fallback ([`serving`]).
 //!
 //! The node answers the first two, because they need the network, and publishes the result as [`Shown`].
@@ -34,6 +35,8 @@ pub(crate) struct Hearing<'a> {
     pub(crate) warned: &'a BTreeSet<MemberId>,
     /// The peers that this member finds silent itself. Other warnings come from the voters' lists.
     pub(crate) silent: &'a BTreeSet<MemberId>,
+    /// The peers whose link is too poor for requests, sorted.
+    pub(crate) gray: Vec<MemberId>,
     /// The peers whose warning is near. Probing them now spares a restarted one that warning.
     pub(crate) overdue: Vec<MemberId>,
     /// The late peers that are past their first attempt. Packet loss often explains that.
@@ -62,10 +65,29 @@ pub struct Shown {
     pub list: Option<Arc<View>>,
     /// The quiet members, sorted.
     pub quiet: Vec<MemberId>,
+    /// The quiet members whose link is too poor for requests.
+    pub gray: Vec<Gray>,
     /// The members with a warning, if this member heard nobody when the list last changed. If one of them
     /// is not quiet, that is no sign of life.
     pub distrusted: Vec<MemberId>,
     /// Set while the process may have started behind a cut, so that a follower may know more members.
     /// It is the id of the first incarnation, by which a follower recognises this process's lists.
     pub partial: Option<MemberId>,
+}
+
+impl Shown {
+    /// Whether the member is quiet because of its link.
+    pub fn is_gray(&self, id: &MemberId) -> bool {
+        self.gray.iter().any(|it| it.id == *id)
+    }
+}
+
+/// A member whose link is too poor for requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Gray {
+    /// Which one it is.
+    pub id: MemberId,
+    /// Whether it would be quiet anyway, because we don't hear it at the moment.
+    pub is_silent: bool,
 }

@@ -12,11 +12,11 @@ pub use crate::event::hints::{
 pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
-pub use crate::followers::Shown;
 pub use crate::followers::list::MemberList;
 pub use crate::followers::serving::{
-    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, service_key,
+    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, keeps_gray, service_key,
 };
+pub use crate::followers::{Gray, Shown};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};

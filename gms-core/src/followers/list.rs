@@ -144,10 +144,11 @@ impl MemberList {
     pub(crate) fn note_services(&mut self, now: Timestamp, view: Arc<View>) {
         let mut ledger = self.ledger.take().unwrap_or_else(|| Ledger::new(now, Arc::clone(&view)));
         let quiet = self.quiet_in(&view, &ledger.quiet);
-        if !Arc::ptr_eq(&view, &ledger.view) || quiet != ledger.quiet {
+        if !Arc::ptr_eq(&view, &ledger.view) || quiet != ledger.quiet || self.shown.gray != ledger.gray {
             self.edition = Arc::default();
         }
         ledger.observe(now, view, quiet);
+        ledger.gray.clone_from(&self.shown.gray);
         self.ledger = Some(ledger);
     }
 

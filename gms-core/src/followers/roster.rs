@@ -25,7 +25,7 @@ use crate::view::{View, ViewMember};
 
 use super::doubts::{Doubts, Sign};
 use super::quiet::Distrust;
-use super::{Hearing, Shown};
+use super::{Gray, Hearing, Shown};
 
 /// For how many T a member allows for being cut off.
 const CUT_OFF: u32 = 12;
@@ -120,18 +120,30 @@ impl Roster {
 
     /// Replaces `shown`, if followers would see a difference.
     fn show(&mut self, facts: &Facts, hearing: &Hearing<'_>, list: Option<Arc<View>>) {
-        let quiet = self.distrust.quiet(facts.now, hearing, &self.doubts);
+        let mut quiet = self.distrust.quiet(facts.now, hearing, &self.doubts);
+        let mut gray = Vec::new();
+        for &id in hearing.gray.iter().filter(|id| facts.is_other(id)) {
+            let place = quiet.binary_search(&id);
+            gray.push(Gray { id, is_silent: place.is_ok() });
+            if let Err(place) = place {
+                quiet.insert(place, id);
+            }
+        }
         self.partial.take_if(|(_, until)| facts.now >= *until);
         let partial = self.partial.map(|(id, _)| id);
         let is_same_list = list.as_ref().map(Arc::as_ptr) == self.shown.list.as_ref().map(Arc::as_ptr);
-        if is_same_list && quiet == self.shown.quiet && partial == self.shown.partial {
+        if is_same_list
+            && quiet == self.shown.quiet
+            && gray == self.shown.gray
+            && partial == self.shown.partial
+        {
             return;
         }
         let mut distrusted = Vec::new();
         if hearing.deaf_since.is_some() {
             distrusted.extend(hearing.warned);
         }
-        self.shown = Arc::new(Shown { list, quiet, distrusted, partial });
+        self.shown = Arc::new(Shown { list, quiet, gray, distrusted, partial });
     }
 
     /// Calls the list partial from a process's first view, until it `reaches_most` replicas.
@@ -330,7 +342,15 @@ mod tests {
     fn hears_all() -> Hearing<'static> {
         static NONE: BTreeSet<MemberId> = BTreeSet::new();
         let (overdue, late) = (Vec::new(), Vec::new());
-        Hearing { warned: &NONE, silent: &NONE, overdue, late, deaf_since: None, is_followed: true }
+        Hearing {
+            warned: &NONE,
+            silent: &NONE,
+            gray: Vec::new(),
+            overdue,
+            late,
+            deaf_since: None,
+            is_followed: true,
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! warning and the health check. It can be wrong about all members at once: the asking host may have
 //! lost its network, or the checks may share a database. So if advice leaves nobody, those that served
 //! *recently* stay in. That counts back from the pool's last serving moment, so it never runs out.
+//! A *gray* member still answers some requests. So if gray members outnumber the serving ones, they stay in too.
 //!
 //! The hard case is a restart of all members while their services keep running. For a moment the pool
 //! has no members, and the asked member has forgotten who served. So the list that a follower already
@@ -18,6 +19,8 @@ use std::time::Duration;
 use crate::member::{Member, MemberId};
 use crate::time::Timestamp;
 use crate::view::View;
+
+use super::Gray;
 
 /// The tag in which a member publishes the result of its health check: `passing` or `failing`.
 pub const HEALTH_TAG: &str = "gms.health";
@@ -84,6 +87,11 @@ impl Service {
     }
 }
 
+/// Whether a pool's `gray` members keep their requests, which would otherwise pile up on the few `serving` ones.
+pub const fn keeps_gray(gray: usize, serving: usize) -> bool {
+    gray > serving
+}
+
 /// Names a service across its member's restarts, which change the id.
 ///
 /// Followers carry keys from one release to the next, so the hash (FNV-1a) must not change.
@@ -109,6 +117,7 @@ struct Former {
 pub(crate) struct Ledger {
     pub(crate) view: Arc<View>,
     pub(crate) quiet: Vec<MemberId>,
+    pub(crate) gray: Vec<Gray>,
     since: Timestamp,
     /// The latest change comes first.
     former: Arc<VecDeque<Former>>,
@@ -129,7 +138,7 @@ pub struct Choice {
 
 impl Ledger {
     pub(crate) fn new(now: Timestamp, view: Arc<View>) -> Self {
-        Self { view, quiet: Vec::new(), since: now, former: Arc::default() }
+        Self { view, quiet: Vec::new(), gray: Vec::new(), since: now, former: Arc::default() }
     }
 
     /// Moves on to a view and its quiet members. Each lock makes a view, so this reads only what differs.
@@ -188,7 +197,7 @@ impl Ledger {
         let former: Vec<_> = self.former.iter().filter(|it| is_in_pool(&it.record)).collect();
         let mut choice = Choice { lost: self.lost_hosts(&former, &silent), ..Choice::default() };
 
-        choice.members.extend(pool.clone().filter(|it| state(it) == Service::Serving).cloned());
+        self.add_serving(pool.clone(), &mut choice);
         if !choice.members.is_empty() {
             return choice;
         }
@@ -219,6 +228,22 @@ impl Ledger {
             !must_drop && (may_return || pool.clone().any(|it| state(it) == Service::Unchecked));
         choice.warning = choice.is_awaited.then(|| "no member serves, but some may just be starting".into());
         choice
+    }
+
+    /// Adds the members of `pool` that serve, and the gray ones if those are more.
+    fn add_serving<'a>(&self, pool: impl Iterator<Item = &'a Arc<Member>> + Clone, choice: &mut Choice) {
+        let serves = |it: &Member| Service::of(it, &self.quiet) == Service::Serving;
+        // A gray member counts only if nothing else stands against it.
+        let as_gray = |it: &Member| {
+            self.gray.iter().find(|gray| gray.id == it.id && Service::of(it, &[]) == Service::Serving)
+        };
+        let serving = pool.clone().filter(|it| serves(it)).count();
+        let is_kept = keeps_gray(pool.clone().filter_map(|it| as_gray(it)).count(), serving);
+        let stays = |it: &Member| is_kept && as_gray(it).is_some_and(|gray| !gray.is_silent);
+        choice.members.extend(pool.filter(|it| serves(it) || stays(it)).cloned());
+        if choice.members.len() > serving {
+            choice.warning = Some("most members have a bad link, so they stay in".into());
+        }
     }
 
     /// Has a follower keep its list, if `me` has restarted behind a cut and knows at most half of it.

@@ -8,10 +8,12 @@
 //!   members, which believe what most voters say ([`lists`]).
 //!
 //! The voters can't see a broken link between two other members. So a member whose list a program
-//! follows also [`polls`] its peers. This module weighs the evidence, and reports the result.
+//! follows also [`polls`] its peers, and tests the links that lose packets ([`gray`]). This module weighs
+//! the evidence, and reports the result.
 //!
 //! That is advice for the application. No lease, vote or removal depends on it.
 
+mod gray;
 mod lateness;
 mod lists;
 mod polls;
@@ -30,6 +32,7 @@ use crate::message::{Answers, DatagramBody, Head, QuietList, RequestId};
 use crate::time::Timestamp;
 use crate::view::reach;
 
+use gray::LinkTests;
 use lateness::Lateness;
 use lists::{Announcer, Lists};
 
@@ -44,6 +47,7 @@ pub(crate) struct EarlyWarning {
     own: Lateness,
     announcer: Announcer,
     lists: Lists,
+    link_tests: LinkTests,
     warned: BTreeSet<MemberId>,
     /// Our last round in a view that needed no lists.
     last_without_lists: Option<Timestamp>,
@@ -65,6 +69,12 @@ impl EarlyWarning {
         let polls = reach::is_medium(view) && (self.is_followed || !lists::are_understood(facts));
         self.own.poll_peers(facts, polls, out);
         self.own.plan(facts, asks);
+        gray::ask_for_tests(facts, &mut self.own, out);
+        if self.tests_links(facts) {
+            self.link_tests.judge(facts, &self.own);
+        } else {
+            self.link_tests = LinkTests::default();
+        }
         self.review(facts, out);
     }
 
@@ -73,6 +83,12 @@ impl EarlyWarning {
         // An isolated peer counts: its service may well work while the seeds are down.
         if !contact.fresh || contact.flags.sick {
             return;
+        }
+        if self.tests_links(facts) {
+            // A sound link is sometimes late too, but then the first request succeeds.
+            let was_late = self.own.silent().contains(&contact.from)
+                || self.own.still_late().any(|id| id == contact.from);
+            self.link_tests.handle_contact(facts, contact, was_late);
         }
         if self.own.handle_contact(facts, contact) {
             self.announcer.handle_return(facts, contact.from);
@@ -107,11 +123,13 @@ impl EarlyWarning {
         planted!(QuietAfterOwnPause => facts.others().for_each(|peer| self.warn(facts, peer.id, out)));
         self.own.restart(facts.now);
         self.lists.handle_pause(facts);
+        self.link_tests.handle_pause();
     }
 
     /// Returns when to call [`Self::handle_timeout`].
     pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.own.poll_timeout().into_iter().chain(self.announcer.poll_timeout()).min()
+        let timers = [self.own.poll_timeout(), self.announcer.poll_timeout(), self.link_tests.poll_timeout()];
+        timers.into_iter().flatten().min()
     }
 
     /// Sends the requests, lists and warnings that are due. `crashes` counts the members that are
@@ -123,18 +141,30 @@ impl EarlyWarning {
             self.review(facts, out);
         }
         self.announcer.handle_timeout(facts, self.own.silent(), self.own.is_over_budget(facts), out);
+        self.link_tests.handle_timeout(facts, &mut self.own, out);
     }
 
     /// Returns who is unheard, for the roster.
     pub(crate) fn hearing(&self) -> Hearing<'_> {
-        let (overdue, deaf_since) = (self.own.overdue().collect(), self.own.deaf_since);
-        let (silent, late) = (self.own.silent(), self.own.still_late().collect());
-        Hearing { warned: &self.warned, silent, overdue, late, deaf_since, is_followed: self.is_followed }
+        Hearing {
+            warned: &self.warned,
+            silent: self.own.silent(),
+            gray: self.link_tests.gray().collect(),
+            overdue: self.own.overdue().collect(),
+            late: self.own.still_late().collect(),
+            deaf_since: self.own.deaf_since,
+            is_followed: self.is_followed,
+        }
     }
 
     /// Returns since when we have not heard a peer that we poll.
     pub(crate) fn polled_silent_since(&self, record: &Record) -> Option<Timestamp> {
         self.own.polls.silent_since(&record.id(), record.last_heard().unwrap_or_default())
+    }
+
+    /// Only followers read who is gray. In a large view, their members have no traffic with most peers.
+    fn tests_links(&self, facts: &Facts) -> bool {
+        self.is_followed && !reach::is_large(&facts.view)
     }
 
     /// Whether our own evidence is enough for a warning, whatever the voters say.

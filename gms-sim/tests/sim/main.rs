@@ -15,6 +15,7 @@ mod deltas;
 mod files;
 mod founding;
 mod goodbyes;
+mod gray;
 mod guests;
 mod handshakes;
 mod hosts;

@@ -35,6 +35,7 @@ pub(crate) struct Link {
     newest_sampled: u64,
     sampled: u32,
     lost: u32,
+    lacks_ack: bool,
     rtt: Option<Duration>,
     slowest_rtt: Duration,
 }
@@ -52,6 +53,7 @@ impl Link {
             newest_sampled: 0,
             sampled: 0,
             lost: 0,
+            lacks_ack: false,
             rtt: None,
             slowest_rtt: Duration::ZERO,
         }
@@ -112,6 +114,7 @@ impl Link {
             return;
         }
         self.newest_sampled = number;
+        self.lacks_ack = !arrived;
         self.sampled += 1;
         self.lost += u32::from(!arrived);
         if self.sampled == WINDOW {
@@ -119,6 +122,11 @@ impl Link {
             self.sampled = 0;
             self.lost = 0;
         }
+    }
+
+    /// Whether the newest of our datagrams whose ack was due has not arrived.
+    pub(crate) const fn lacks_ack(&self) -> bool {
+        self.lacks_ack
     }
 
     /// Adds a round-trip sample, with the weight 1/8 of RFC 6298.

@@ -7,7 +7,7 @@ use crate::wire::container::ReplicaField;
 
 /// A ledger and a follower of the pool `service=web`.
 ///
-/// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `f` fails, `u` has restarted and is
+/// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `g` is gray, `h` is both, `f` fails, `u` has restarted and is
 /// unchecked, `o` is in another pool, `l` is a replica that shuts down, `-` has left, and
 /// `x` was removed for silence.
 struct Site {
@@ -59,7 +59,9 @@ impl Site {
         let joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
         let view = if joined.is_empty() { view_of(1) } else { changed(&view_of(1), |it| it.joined = joined) };
         let ids = |wanted| having(letters, wanted).into_iter().map(id).collect::<Vec<_>>();
-        self.ledger.observe(at(self.millis), Arc::new(view), ids("q"));
+        self.ledger.observe(at(self.millis), Arc::new(view), ids("qgh"));
+        self.ledger.gray =
+            ids("gh").into_iter().map(|id| Gray { id, is_silent: ids("h").contains(&id) }).collect();
         let tags = [("service".into(), "web".into())];
         let choice = self.ledger.choose(at(self.millis), &tags, &self.listed, &ids("x"));
         if !choice.is_awaited {
@@ -83,6 +85,9 @@ fn orders_hold_and_advice_gives_way() {
         ("each reason", "sdqfuo", "[1]"),
         ("a blip", "sss fss ffs fff sff", "[123] [23] [3] [123] [1]"),
         ("a firewall", "sss qss qqs qqq", "[123] [23] [3] [123]"),
+        ("bad links", "ssss gsss ggss gggs gggg", "[1234] [234] [34] [1234] [1234]"),
+        ("bad links that are silent", "ssss ghhs hhhs", "[1234] [14] [4]"),
+        ("a bad link beside failing checks", "sss gfs gff", "[123] [3] [1]"),
         ("new services", "sfu ffu", "[1] [1]"),
         ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
         ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),

@@ -28,7 +28,7 @@ use super::{request, step};
 /// Number of requests. At 20 % loss, a heartbeat and all of them fail once in 18 000 intervals.
 const ATTEMPTS: u8 = 8;
 /// For how many intervals the budget of requests can be saved up.
-const BUDGET_INTERVALS: usize = 8;
+pub(super) const BUDGET_INTERVALS: usize = 8;
 /// How many heartbeats a peer must miss if we can't afford requests to rule out packet loss.
 const MISSED_WITHOUT_REQUESTS: u32 = 3;
 /// For how many steps we time no peer after a member of a large view has come or gone.
@@ -107,6 +107,13 @@ impl Lateness {
     /// Whether so many living peers were late that the cluster is probably overloaded.
     pub(super) fn is_over_budget(&self, facts: &Facts) -> bool {
         self.wasted > budget(facts) * BUDGET_INTERVALS
+    }
+
+    /// Charges another rule's request to the budget, unless that of `intervals` is spent. Returns whether it did.
+    pub(super) fn spend_request(&mut self, facts: &Facts, intervals: usize) -> bool {
+        let is_affordable = self.wasted < budget(facts) * intervals;
+        self.wasted += usize::from(is_affordable);
+        is_affordable
     }
 
     fn must_stop_asking(&self, facts: &Facts) -> bool {
@@ -355,7 +362,7 @@ impl Lateness {
     }
 
     /// Returns the peers whose messages show that our network works: those on other hosts, if any.
-    fn witnesses<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Record> {
+    pub(super) fn witnesses<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Record> {
         let has_remote = self.timed(facts).any(|(index, _)| is_remote(facts, index));
         self.timed(facts)
             .filter(move |(index, _)| is_remote(facts, *index) == has_remote)

@@ -1,0 +1,267 @@
+//! Finds the *gray* peers: those that we hear, but whose link is too poor for requests.
+//!
+//! Heartbeats are too few to tell heavy loss from mild loss, and one of them ends an early warning. So
+//! after any sign of loss, a followed member *tests* the link with four heartbeat requests per interval.
+//! Each miss raises the peer's score, and each response lowers it. At zero the tests end, and at the top
+//! the peer is gray until zero. This is Wald's sequential test (1945), between 20 % and 50 % loss each way.
+//!
+//! Three rules keep it from doing harm:
+//!
+//! - An outage is no loss. Tests begin when the peer is heard again, and stop soon if it falls silent.
+//! - If most links look bad, the fault is probably ours, and nobody is gray.
+//! - Tests get only what the early warning's own requests leave of their budget.
+//!
+//! Only the followers' list reads the verdict.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crate::facts::Facts;
+use crate::facts::contacts::{Contact, Record};
+use crate::io::outbox::Outbox;
+use crate::member::MemberId;
+use crate::message::{Answers, RequestId};
+use crate::time::Timestamp;
+use crate::view::reach;
+
+use super::lateness::{BUDGET_INTERVALS, Lateness};
+use super::{request, respond, step};
+
+/// What a missed test adds to the score, and what a response takes off. So the score climbs if fewer than
+/// three of seven round trips succeed, which is at 35 % loss each way.
+const MISS: u8 = 3;
+const RESPONSE: u8 = 4;
+/// The score after a sign of loss. Two responses clear it.
+const DOUBTED: u8 = 6;
+/// From this score on, a link looks bad.
+const SUSPECT: u8 = 12;
+/// The highest score while the fault is probably ours. Otherwise the last peer to recover would be gray.
+const EXCUSED_MAX: u8 = 18;
+/// The highest score. At 10 % loss each way, one in ten million doubts reaches it.
+const GRAY: u8 = 36;
+/// How many tests may follow the peer's last message. An outage then can't add more than half of [`GRAY`].
+const UNHEARD_TESTS_MAX: u8 = 6;
+/// After how many steps without trouble a doubt ends, even if there was no budget for tests.
+const LAPSE_STEPS: u32 = 70;
+/// For how many steps nobody is gray after most links have looked bad.
+const OWN_FAULT_STEPS: u32 = 50;
+/// Tests stop when this many intervals of the budget are spent. The last one is kept for suspect links.
+const SPENT_MAX: usize = 4;
+
+/// A link that has shown a sign of loss.
+#[derive(Debug, Default)]
+struct Doubt {
+    score: u8,
+    is_gray: bool,
+    /// When we sent the tests that await their responses, oldest first.
+    pending: VecDeque<Timestamp>,
+    /// When we sent the last test, or else began to doubt.
+    tested_at: Timestamp,
+    unheard_tests: u8,
+    /// The last sign of loss, or missed test.
+    troubled_at: Timestamp,
+}
+
+/// The links in doubt. It is empty in a healthy cluster.
+#[derive(Debug, Default)]
+pub(super) struct LinkTests {
+    doubts: BTreeMap<MemberId, Doubt>,
+    /// When to count the misses, and send the next tests.
+    next_at: Option<Timestamp>,
+    own_fault_until: Timestamp,
+    /// A bit for each of the last judgements, set if most links were in doubt.
+    widely_doubted: u16,
+}
+
+impl LinkTests {
+    /// Returns the gray peers, sorted.
+    pub(super) fn gray(&self) -> impl Iterator<Item = MemberId> {
+        self.doubts.iter().filter(|(_, doubt)| doubt.is_gray).map(|(id, _)| *id)
+    }
+
+    /// Handles any new message from a peer. `was_late` says that the early warning asked for it in vain.
+    pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, was_late: bool) {
+        let Some(record) = facts.contacts.get(&contact.from) else { return };
+        let is_response = contact.answers == Answers::Request(RequestId::EARLY_WARNING);
+        // See `ask_for_tests`.
+        let asks_for_tests = is_response
+            && record.is_expected()
+            && !record.is_mutual()
+            && !self.doubts.contains_key(&contact.from);
+        if was_late || asks_for_tests || misses_our_datagrams(facts, record) {
+            let new = || Doubt { tested_at: facts.now, ..Doubt::default() };
+            let doubt = self.doubts.entry(contact.from).or_insert_with(new);
+            doubt.score = doubt.score.max(DOUBTED);
+            doubt.troubled_at = facts.now;
+        }
+        let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
+        doubt.unheard_tests = 0;
+        if is_response {
+            doubt.count_response(facts, contact);
+        }
+        self.next_at.get_or_insert(facts.now);
+    }
+
+    /// Forgets the running tests, whose responses a pause of this process has delayed.
+    pub(super) fn handle_pause(&mut self) {
+        self.doubts.values_mut().for_each(|doubt| doubt.pending.clear());
+    }
+
+    pub(super) const fn poll_timeout(&self) -> Option<Timestamp> {
+        self.next_at
+    }
+
+    /// Counts the missed tests, and sends the next ones.
+    //= docs/protocol.md#fd-42
+    pub(super) fn handle_timeout(&mut self, facts: &Facts, own: &mut Lateness, out: &mut Outbox) {
+        let Some(due) = self.next_at.take_if(|at| *at <= facts.now) else { return };
+        // If our timer fired late, this host stalled, and responses may still be in a queue.
+        if facts.now.since(due) > step(facts) {
+            self.handle_pause();
+        }
+        for (id, doubt) in &mut self.doubts {
+            if let Some(record) = facts.contacts.get(id) {
+                doubt.count_misses(facts, record);
+            }
+        }
+        self.judge(facts, own);
+        self.send_tests(facts, own, out);
+        if self.doubts.values().any(|doubt| doubt.wants_test() || !doubt.pending.is_empty()) {
+            self.next_at = Some(facts.now + spacing(facts));
+        }
+    }
+
+    /// Ends the doubts that are over, and decides who is gray. Call it also with each round of heartbeats.
+    pub(super) fn judge(&mut self, facts: &Facts, own: &Lateness) {
+        self.doubts.retain(|id, doubt| {
+            let is_cleared = doubt.score == 0 && doubt.pending.is_empty();
+            // A very poor link is often silent, and that is no recovery.
+            let has_lapsed =
+                facts.now.since(doubt.troubled_at) > step(facts) * LAPSE_STEPS && !own.silent().contains(id);
+            facts.is_other(id) && !is_cleared && !has_lapsed
+        });
+        self.widely_doubted <<= 1;
+        if !self.doubts.is_empty() && self.is_own_fault(facts, own) {
+            self.own_fault_until = facts.now + step(facts) * OWN_FAULT_STEPS;
+        }
+        for doubt in self.doubts.values_mut() {
+            if facts.now < self.own_fault_until {
+                doubt.score = doubt.score.min(EXCUSED_MAX);
+                doubt.is_gray = false;
+            } else if doubt.score == GRAY {
+                doubt.is_gray = true;
+            }
+        }
+    }
+
+    /// Whether most links look bad, or are usually in doubt. Silent peers don't count, because they may be dead.
+    fn is_own_fault(&mut self, facts: &Facts, own: &Lateness) -> bool {
+        let mut heard = 0;
+        let mut doubted = 0;
+        let mut bad = 0;
+        for id in own.witnesses(facts).map(Record::id).filter(|id| !own.silent().contains(id)) {
+            heard += 1;
+            if let Some(doubt) = self.doubts.get(&id) {
+                doubted += 1;
+                bad += usize::from(doubt.looks_bad(facts));
+            }
+        }
+        // At medium loss the scores wander, and one may reach the top while most are low.
+        self.widely_doubted |= u16::from(doubted * 2 > heard);
+        let is_usual = self.widely_doubted.count_ones() * 2 > u16::BITS;
+        bad * 2 > heard || is_usual || own.deaf_since.is_some()
+    }
+
+    /// Tests the suspect links first, and among equals those that have waited longest.
+    fn send_tests(&mut self, facts: &Facts, own: &mut Lateness, out: &mut Outbox) {
+        let mut due: Vec<_> = self.doubts.iter_mut().filter(|(_, doubt)| doubt.wants_test()).collect();
+        due.sort_by_key(|(_, doubt)| (!doubt.is_suspect(), doubt.tested_at));
+        for (id, doubt) in due {
+            let spent_max = if doubt.is_suspect() { SPENT_MAX } else { SPENT_MAX - 1 };
+            if !own.spend_request(facts, spent_max) {
+                break;
+            }
+            request(*id, out);
+            doubt.pending.push_back(facts.now);
+            doubt.tested_at = facts.now;
+            doubt.unheard_tests += 1;
+        }
+    }
+}
+
+impl Doubt {
+    const fn wants_test(&self) -> bool {
+        self.score > 0 && self.unheard_tests < UNHEARD_TESTS_MAX
+    }
+
+    const fn is_suspect(&self) -> bool {
+        self.is_gray || self.score >= SUSPECT
+    }
+
+    /// A link that we can't afford to test is no proof of our own network either.
+    fn looks_bad(&self, facts: &Facts) -> bool {
+        self.is_suspect() || facts.now.since(self.tested_at) > spacing(facts) * 4
+    }
+
+    /// Counts a response if it belongs to a test. The early warning repeats its own requests until one
+    /// succeeds, so their responses say nothing of the loss.
+    fn count_response(&mut self, facts: &Facts, contact: &Contact) {
+        // The ack names the newest datagram that the peer had, which may have left just after the test.
+        // A voter that is about to remove us sends no ack.
+        let is_acked = |sent: &Timestamp| {
+            contact.sent_after().is_none_or(|acked| acked >= *sent && acked.since(*sent) < step(facts) / 4)
+        };
+        let Some(place) = self.pending.iter().position(is_acked) else { return };
+        self.pending.remove(place);
+        self.score = self.score.saturating_sub(RESPONSE);
+        if self.score == 0 {
+            self.is_gray = false;
+        }
+    }
+
+    fn count_misses(&mut self, facts: &Facts, record: &Record) {
+        // A slow link is not a lossy one, unless a response takes a whole interval.
+        let patience = (record.link().slowest_rtt() * 2).clamp(spacing(facts), spacing(facts) * 4);
+        while self.pending.front().is_some_and(|sent| facts.now.since(*sent) >= patience) {
+            self.pending.pop_front();
+            self.score = GRAY.min(self.score + MISS);
+            self.troubled_at = facts.now;
+        }
+    }
+}
+
+/// Whether the peer's acks show that our last datagram did not arrive, or that none ever has.
+fn misses_our_datagrams(facts: &Facts, record: &Record) -> bool {
+    let has_had_time = facts.now.since(record.expected_since()) > facts.timing().short_silence();
+    let never_acks = record.is_mutual() && has_had_time && record.acked(|_| true).is_none();
+    record.link().lacks_ack() || never_acks
+}
+
+/// Asks our predecessors in the ring to test their links to us, if we have begun to miss most voters.
+///
+/// In a medium view they get our heartbeats and send us nothing, so they can't see that we hardly hear.
+/// The message is a response that they have not asked for. Members without followers ignore it.
+//= docs/protocol.md#fd-42
+pub(super) fn ask_for_tests(facts: &Facts, own: &mut Lateness, out: &mut Outbox) {
+    let view = &facts.view;
+    if !reach::is_medium(view) || view.is_voter(&facts.me.id) {
+        return;
+    }
+    let just_late = facts.timing().heartbeat_interval + step(facts)..facts.timing().member_timeout;
+    let last_heard = view.voters().filter_map(|voter| facts.contacts.get(&voter.id)?.last_heard());
+    let missed = last_heard.filter(|at| just_late.contains(&facts.now.since(*at))).count();
+    if missed * 2 <= view.voters().count() {
+        return;
+    }
+    let recipients = view.place(&facts.me.id).and_then(|me| reach::recipients(view, me));
+    for record in recipients.into_iter().flatten().map(|index| facts.contacts.at(index)) {
+        if !record.is_expected() && own.spend_request(facts, BUDGET_INTERVALS) {
+            respond(record.id(), out);
+        }
+    }
+}
+
+/// Returns the time between two tests: a quarter of the interval. Tests that left together would often be lost together.
+fn spacing(facts: &Facts) -> Duration {
+    step(facts) * 5 / 2
+}
