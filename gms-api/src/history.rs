@@ -47,7 +47,7 @@ pub struct Absence {
     /// How long it lasted. Absent if it goes on, or if the answering member missed its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasted_ms: Option<u64>,
-    /// Its causes in order: `quiet`, `failing`, `unchecked`, `draining`, `leaving`, `left`, `removed` or `gone`.
+    /// Its causes in order: `quiet`, `bad_link`, `failing`, `unchecked`, `draining`, `leaving`, `left`, `removed` or `gone`.
     pub causes: Vec<String>,
     /// The absence in words.
     pub text: String,

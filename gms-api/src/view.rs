@@ -231,10 +231,13 @@ pub struct Member {
     /// older than 0.1.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<String>,
-    /// An early warning: whether it has missed a heartbeat and does not respond. Absent if the member that
-    /// answers is older than 0.1.6.
+    /// An early warning: whether it has missed a heartbeat and does not respond, or has a `bad_link`. Absent
+    /// if the member that answers is older than 0.1.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet: Option<bool>,
+    /// Set if it is quiet because its link to the member that answers loses too many packets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad_link: Option<bool>,
     /// Whether it serves, or why it does not. Absent if the member that answers is older than 0.1.7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-use gms_api::convert::{LocalState, damped, mark_quiet};
+use gms_api::convert::{LocalState, damped, mark_shown};
 use gms_api::{Grade, Health, PROBLEM_CODES, Voters};
 use gms_core::event::Status;
 use gms_core::metrics::{Kind, Metric, Metrics, Value};
@@ -39,7 +39,7 @@ impl App {
         let view = &mut local.view;
         view.transport = self.control.transport_name().map(String::from);
         view.rejoin_in_ms = self.control.rejoin_wait().and_then(|wait| wait.as_millis().try_into().ok());
-        mark_quiet(&mut view.members, self.control.member_list().quiet());
+        mark_shown(&mut view.members, self.control.member_list().shown());
         if let Some(https) = self.https.get() {
             // In front, because a report keeps only its first problems, and no peer can see these.
             view.warnings.get_or_insert_default().splice(..0, https.problems(&view.me));

@@ -5,6 +5,7 @@
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::internal::Shown;
 use gms_core::internal::{Service, plain_name, shown_seat};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
@@ -253,6 +254,7 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
         loss_out: row.loss_out.into(),
         access: member.access().map(|access| format!("{access:?}").to_lowercase()),
         quiet: None,
+        bad_link: None,
         service: Some(variant_name(Service::of(member, &[])).into()),
         stale: None,
         unknown: Unknown::default(),
@@ -269,6 +271,15 @@ pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
         if member.quiet == Some(true) && !is_withdrawing {
             member.service = Some(crate::Service::Quiet);
         }
+    }
+}
+
+/// Fills in which `members` are quiet for followers, and which of them for a bad link.
+pub fn mark_shown(members: &mut [Member], shown: &Shown) {
+    mark_quiet(members, &shown.quiet);
+    let gray: Vec<String> = shown.gray.iter().map(|it| it.id.to_string()).collect();
+    for member in members {
+        member.bad_link = gray.contains(&member.id).then_some(true);
     }
 }
 

@@ -185,12 +185,14 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     let risk = if is_fragile { ", but no voter may fail" } else { "" };
     let mut quiet: Vec<_> =
         members.iter().filter(|it| it.quiet == Some(true)).map(|it| it.name.clone()).collect();
+    let bad_links = members.iter().filter(|it| it.bad_link == Some(true)).count();
+    let state = if bad_links == quiet.len() { "quiet, because of packet loss" } else { "quiet" };
     quiet.sort_unstable();
     match (some(idle), health.quorum.may_lose) {
         (idle, _) if !quiet.is_empty() => {
             let verb = if quiet.len() == 1 { "is" } else { "are" };
             let idle = if idle.is_empty() { idle } else { format!("{idle} among ") };
-            format!("{} {verb} quiet; the cluster works, with {idle}{all}{risk}", some(quiet.into_iter()))
+            format!("{} {verb} {state}; the cluster works, with {idle}{all}{risk}", some(quiet.into_iter()))
         }
         (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}{risk}"),
         (_, 0) => all + risk,

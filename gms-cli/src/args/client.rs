@@ -216,7 +216,7 @@ pub(crate) struct RemoveArgs {
 pub(crate) enum StatusFilter {
     /// Not suspected; this includes the four that follow
     Alive,
-    /// It has stopped answering: an early warning
+    /// It has stopped answering, or has a bad link: an early warning
     Quiet,
     /// It hands its work over, after `gms drain`
     Draining,

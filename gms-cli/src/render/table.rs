@@ -76,6 +76,9 @@ pub(crate) fn as_heard(view: &View, members: &[Member]) -> Vec<Member> {
 
 /// The cell `STATUS`.
 pub(crate) fn status_cell(member: &Member) -> String {
+    if member.bad_link == Some(true) && member_status(member) == "quiet" {
+        return "bad-link".into();
+    }
     let is_heard = member.status == MemberStatus::Alive && member.quiet != Some(true);
     let is_leaving = is_heard && member.service == Some(Service::Leaving);
     String::from(if is_leaving { "leaving" } else { member_status(member) })

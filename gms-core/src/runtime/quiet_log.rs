@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::clock;
+use crate::followers::Gray;
 use crate::followers::list::{Departure, MemberList};
 use crate::followers::serving::{Ledger, Service};
 use crate::member::{Member, MemberId};
@@ -36,6 +37,7 @@ const NAMED_MAX: usize = 5;
 pub(super) struct QuietLog {
     /// The quiet members of the last list.
     seen: Vec<MemberId>,
+    seen_gray: Vec<Gray>,
     open: BTreeMap<MemberId, Silence>,
     ended: Vec<(Silence, End, Duration)>,
     /// The recent warnings by name, which a peer keeps when it rejoins.
@@ -52,6 +54,8 @@ struct Silence {
     peer: Arc<Member>,
     since: Timestamp,
     start: Start,
+    /// Whether the peer has been gray in this time.
+    is_gray: bool,
 }
 
 /// What has become of the line for a warning's start.
@@ -67,6 +71,8 @@ enum Start {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum End {
     Heard,
+    /// The peer is no longer gray.
+    Cleared,
     /// A new incarnation has its name.
     Rejoined,
     Removed,
@@ -77,6 +83,8 @@ enum End {
 #[derive(Debug, Default)]
 struct Flaps {
     count: u32,
+    /// How often the peer was gray. A bad link first makes it flap, and that must not hide the reason.
+    gray: u32,
     /// How many of them await the summary.
     withheld: u32,
     last: Timestamp,
@@ -95,13 +103,17 @@ impl QuietLog {
     }
 
     fn step(&mut self, now: Timestamp, list: &MemberList) -> Vec<Line> {
-        if let Some(ledger) = list.ledger.as_ref().filter(|it| it.quiet != self.seen) {
+        if let Some(ledger) =
+            list.ledger.as_ref().filter(|it| it.quiet != self.seen || it.gray != self.seen_gray)
+        {
             self.note_ends(now, list, ledger);
             // The others may be stopping too, and a member that leaves gets no more views.
             if !list.is_leaving {
                 self.note_starts(now, ledger);
+                self.note_gray(ledger);
             }
             self.seen.clone_from(&ledger.quiet);
+            self.seen_gray.clone_from(&ledger.gray);
             if !self.ended.is_empty() || self.open.values().any(|it| it.start == Start::Due) {
                 let gathered = now + ledger.view.timing().heartbeat_interval;
                 let due = gathered.max(self.spent_until - SPACING * BURST);
@@ -124,7 +136,7 @@ impl QuietLog {
             let end = if list.shown.distrusted.contains(&id) {
                 End::Distrusted
             } else if ledger.view.contains(&id) {
-                End::Heard
+                if silence.is_gray { End::Cleared } else { End::Heard }
             } else if ledger.view.by_name(&silence.peer.name).is_some() {
                 End::Rejoined
             } else {
@@ -159,15 +171,29 @@ impl QuietLog {
                 flaps.withheld += 1;
                 self.summary_at.get_or_insert_with(|| now + FLAP_PERIOD);
             }
-            self.open.insert(*id, Silence { peer: Arc::clone(peer), since: now, start });
+            self.open.insert(*id, Silence { peer: Arc::clone(peer), since: now, start, is_gray: false });
         }
     }
 
-    /// Returns one line for all starts, and one for each kind of end.
+    /// Plans a line for each quiet peer that has turned gray.
+    fn note_gray(&mut self, ledger: &Ledger) {
+        for gray in &ledger.gray {
+            let Some(silence) = self.open.get_mut(&gray.id).filter(|it| !it.is_gray) else { continue };
+            silence.is_gray = true;
+            let flaps = self.flaps.entry(silence.peer.name.clone()).or_default();
+            flaps.gray = flaps.gray.saturating_add(1);
+            if flaps.gray <= FLAPS_LOGGED {
+                silence.start = Start::Due;
+            }
+        }
+    }
+
+    /// Returns one line for each kind of start, and one for each kind of end.
     fn report(&mut self, now: Timestamp) -> Vec<Line> {
         let mut ended = std::mem::take(&mut self.ended);
         let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
-        let started: Vec<_> = all.filter(|it| it.start == Start::Due).collect();
+        let (gray, started): (Vec<_>, Vec<_>) =
+            all.filter(|it| it.start == Start::Due).partition(|it| it.is_gray);
         let mut lines = Vec::new();
         if let Some(first) = started.iter().map(|it| it.since).min() {
             let peers =
@@ -178,10 +204,17 @@ impl QuietLog {
             let ago = span(now.since(first));
             lines.push(Line::Warn(format!("{peers} went quiet and out of service {ago} ago{note}")));
         }
+        if !gray.is_empty() {
+            let peers = some(gray.iter().map(|it| format!("{} ({})", it.peer.name, it.peer.endpoint.addr)));
+            lines.push(Line::Warn(format!(
+                "{peers} went out of service: the link to this member loses too many packets"
+            )));
+        }
         // The last line about a peer that is quiet again must not say that it is back.
         ended.retain(|(it, ..)| self.open.get(&it.peer.id).is_none_or(|again| again.start != Start::Due));
         for (end, verb, note) in [
             (End::Heard, "answered again", ""),
+            (End::Cleared, "went back into service", ": the link is good again, or no worse than most"),
             (End::Rejoined, "joined again", ""),
             (End::Removed, "dropped off the list", ""),
             (End::Distrusted, "went back into service", ": this member hears nobody, so it may be cut off"),
@@ -255,6 +288,7 @@ mod tests {
         view: Arc<View>,
         state: State,
         distrusted: Vec<MemberId>,
+        gray: Vec<Gray>,
     }
 
     impl Test {
@@ -266,12 +300,18 @@ mod tests {
                 view: Arc::new(view_with(peers + 1, 1, timing())),
                 state: State::Member,
                 distrusted,
+                gray: Vec::new(),
             }
         }
 
         fn step(&mut self, ms: u64, quiet: &[u8]) -> Vec<String> {
             let quiet = quiet.iter().copied().map(id).collect();
-            let shown = Shown { quiet, distrusted: self.distrusted.clone(), ..Shown::default() };
+            let shown = Shown {
+                quiet,
+                gray: self.gray.clone(),
+                distrusted: self.distrusted.clone(),
+                ..Shown::default()
+            };
             self.list.take(at(ms), Some(&self.view), self.state, &Arc::new(shown));
             let lines = self.log.step(at(ms), &self.list);
             lines.into_iter().map(|(Line::Warn(text) | Line::Info(text))| text).collect()
@@ -307,6 +347,24 @@ mod tests {
         test.step(900_000, &[3]);
         test.step(901_000, &[2, 3]);
         assert!(test.step(902_000, &[2, 3])[0].starts_with("m2 ("));
+    }
+
+    #[test]
+    fn a_bad_link_is_named_although_its_peer_flaps() {
+        let mut test = Test::new(3);
+        for n in 0..18 {
+            test.step(n * 1000, if n % 4 < 2 { &[2] } else { &[] });
+        }
+        test.gray = vec![Gray { id: id(2), is_silent: false }];
+        test.step(18_000, &[2]);
+        let line =
+            format!("m2 ({}) went out of service: the link to this member loses too many packets", addr(2));
+        assert_eq!(test.step(19_000, &[2]), [line]);
+        test.gray[0].is_silent = true;
+        assert!(test.step(20_000, &[2]).is_empty() && test.step(25_000, &[2]).is_empty());
+        test.gray.clear();
+        test.step(30_000, &[]);
+        assert!(test.step(31_000, &[])[0].starts_with("m2 went back into service after being quiet for 14"));
     }
 
     #[test]

@@ -33,6 +33,7 @@ const LATEST_MAX: usize = 64;
 #[serde(rename_all = "snake_case")]
 enum Cause {
     Quiet,
+    BadLink,
     Failing,
     Unchecked,
     Draining,
@@ -48,6 +49,7 @@ impl Cause {
     const fn words(self) -> (&'static str, &'static str) {
         match self {
             Self::Quiet => ("quiet", "it went quiet"),
+            Self::BadLink => ("bad_link", "its link lost too many packets"),
             Self::Failing => ("failing", "its health check failed"),
             Self::Unchecked => ("unchecked", "it awaited its first health check"),
             Self::Draining => ("draining", "it was drained"),

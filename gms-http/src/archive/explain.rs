@@ -30,6 +30,8 @@ pub(crate) struct Now<'a> {
     pub(crate) doubted_after_ms: Option<u64>,
     /// Whether it should get requests, if it is a member.
     pub(crate) service: Option<Service>,
+    /// Whether it is quiet because its link loses too many packets.
+    pub(crate) is_gray: bool,
     /// Whether the member that answers has no contact with a majority.
     pub(crate) is_cut_off: bool,
 }
@@ -89,7 +91,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         story.summary += &format!(
             " {name} refused a connection, so its process has probably ended. Only a majority can remove it."
         );
-    } else if let Some((what, next)) = now.service.and_then(|service| not_serving(name, now.me, service)) {
+    } else if let Some((what, next)) = not_serving(name, now) {
         story.summary += &format!(" {name} does not serve: {what}.");
         story.advice.extend(next);
     }
@@ -250,11 +252,16 @@ fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
 }
 
 /// Says why a member should get no requests, and what to do.
-fn not_serving(name: &str, me: &str, service: Service) -> Option<(&'static str, Option<String>)> {
-    Some(match service {
+fn not_serving(name: &str, now: Now<'_>) -> Option<(&'static str, Option<String>)> {
+    let me = now.me;
+    Some(match now.service? {
         Service::Serving => return None,
         Service::Draining => ("it drains", Some(format!("To end that, run gms undrain on {name}."))),
         Service::Leaving => ("it is shutting down", None),
+        Service::Quiet if now.is_gray => (
+            "its link loses too many packets",
+            Some(format!("Check both directions between {name} and {me}.")),
+        ),
         Service::Quiet => ("it is quiet", Some(format!("Look at its host, and at its link to {me}."))),
         Service::Unchecked => ("its health check has no result yet", None),
         Service::Failing => {

@@ -7,8 +7,14 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const NOW: Now<'static> =
-    Now { me: "a", joined_in: None, doubted_after_ms: None, service: None, is_cut_off: false };
+const NOW: Now<'static> = Now {
+    me: "a",
+    joined_in: None,
+    doubted_after_ms: None,
+    service: None,
+    is_gray: false,
+    is_cut_off: false,
+};
 
 fn event(second: u32, name: &str, mut fields: Value) -> Event {
     (fields["at"], fields["event"], fields["me"]) = (json!(at(second)), json!(name), json!("a"));

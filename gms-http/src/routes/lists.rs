@@ -103,7 +103,7 @@ pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Ar
     let mut rows: BTreeMap<_, _> = view.members.drain(..).map(|it| (it.id.clone(), it)).collect();
     let row = |it: &ViewMember| rows.remove(&it.member.id.to_string()).unwrap_or_else(|| held_row(list, it));
     view.members = list.members().iter().map(row).collect();
-    convert::mark_quiet(&mut view.members, &shown.quiet);
+    convert::mark_shown(&mut view.members, shown);
     view.partial = shown.partial.map(|id| id.to_string());
     Ok((view, Some(Arc::clone(list))))
 }

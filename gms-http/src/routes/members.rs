@@ -46,7 +46,7 @@ pub(super) async fn one(call: Call) -> Result<Member, Problem> {
         Err(problem) => held().ok_or(problem)?,
     };
     member.stale = Some(status.is_stale());
-    convert::mark_quiet(std::slice::from_mut(&mut member), &shown.quiet);
+    convert::mark_shown(std::slice::from_mut(&mut member), shown);
     Ok(member)
 }
 

@@ -30,6 +30,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
         service: row.map(|row| Service::of(&row.member, known.quiet())),
+        is_gray: row.is_some_and(|row| known.shown().is_gray(&row.member.id)),
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };

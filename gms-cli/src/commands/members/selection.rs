@@ -1,7 +1,8 @@
 //! Applies the filters of `gms members`, and decides which changes are worth passing on to a script.
 //!
 //! The hard case is `--skip-quiet`, which drops members that are late with a heartbeat. If all are, it keeps
-//! the recently listed ones, so that a load balancer is not left with none.
+//! the recently listed ones, so that a load balancer is not left with none. It also keeps those with a bad link,
+//! if they are the majority.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use gms_api::Member;
 use gms_api::convert::HEALTH_TAG;
 use gms_api::internal::without_measurements;
 use gms_core::Timestamp;
-use gms_core::internal::RECENT;
+use gms_core::internal::{RECENT, keeps_gray};
 
 use crate::args::MembersArgs;
 use crate::commands::view::is_selected;
@@ -41,7 +42,10 @@ pub(super) fn select(args: &MembersArgs, members: &[Member], recent: &Recent) ->
     };
     let mut wanted: Vec<_> = members.iter().filter(is_wanted).cloned().collect();
     if args.skip_quiet {
-        let is_heard = |member: &Member| member.quiet != Some(true);
+        let has_bad_link = |member: &Member| member.bad_link == Some(true);
+        let gray = wanted.iter().filter(|it| has_bad_link(it)).count();
+        let keeps_gray = keeps_gray(gray, wanted.iter().filter(|it| it.quiet != Some(true)).count());
+        let is_heard = |member: &Member| member.quiet != Some(true) || (keeps_gray && has_bad_link(member));
         let was_listed = |member: &Member| recent.0.contains_key(&member.id);
         if wanted.iter().any(is_heard) {
             wanted.retain(is_heard);
@@ -121,6 +125,16 @@ mod tests {
         assert_eq!(selected(flags, "ABCd", "ab"), "ab");
         assert_eq!(selected(flags, "BCd", "ab"), "b");
         assert_eq!(selected(flags, "Cd", "b"), "c");
+    }
+
+    #[test]
+    fn bad_links_never_leave_a_minority() {
+        for (bad, expected) in [(1, 3), (2, 2), (3, 4), (4, 4)] {
+            let member =
+                |n: usize| sample(json!({ "id": n.to_string(), "quiet": n < bad, "bad_link": n < bad }));
+            let members: Vec<Member> = (0..4).map(member).collect();
+            assert_eq!(select(&args("--skip-quiet"), &members, &Recent::default()).len(), expected, "{bad}");
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ use super::{Archive, Cause, Change, State};
 pub(crate) struct Tracker {
     view: Option<Arc<View>>,
     quiet: Vec<MemberId>,
+    /// Those of them that became quiet for a bad link.
+    gray: Vec<MemberId>,
     /// Whether this member has missed the views before the next one.
     has_gap: bool,
 }
@@ -38,8 +40,12 @@ impl Tracker {
             Event::ViewInstalled(change) => self.follow_view(change, gms, &note),
             Event::Quiet { member } | Event::HeardAgain { member } => {
                 self.quiet.retain(|id| *id != member.id);
+                self.gray.retain(|id| self.quiet.contains(id));
                 if matches!(stamped.event, Event::Quiet { .. }) {
                     self.quiet.push(member.id);
+                    if member_list(gms).shown().is_gray(&member.id) {
+                        self.gray.push(member.id);
+                    }
                 }
                 // The event's record may be older than the view's.
                 let Some(member) = self.view.as_ref().and_then(|view| view.member(&member.id)) else {
@@ -104,6 +110,7 @@ impl Tracker {
             Service::Serving => return State::Serving,
             Service::Draining => Cause::Draining,
             Service::Leaving => Cause::Leaving,
+            Service::Quiet if self.gray.contains(&member.id) => Cause::BadLink,
             Service::Quiet => Cause::Quiet,
             Service::Unchecked => Cause::Unchecked,
             Service::Failing => Cause::Failing,

@@ -112,6 +112,10 @@ function distrust(members) {
 
 // Nobody times the silence of a held member, or of one that only the voters hear.
 const isTimed = (member) => member.silent_for_ms > 0 || !["quiet", "unknown"].includes(member.status);
+function statusText(member) {
+  if (member.status === "quiet" && member.bad_link) return "bad link";
+  return member.status === "alive" && member.drains ? "draining" : member.status;
+}
 const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
 const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
 
@@ -201,7 +205,7 @@ function drawRing() {
     const tone = member.isGone ? "gone" : toneOf(member);
     const standsOut = tone === "doubt" || tone === "gone";
     const r = standsOut ? Math.max(usual, DOUBT_SIZE) : usual;
-    const title = `${member.name}: ${member.status}`;
+    const title = `${member.name}: ${statusText(member)}`;
     const group = node("svg:g", { class: `member ${tone} ${member.status} ${member.name === chosen ? "chosen" : ""}`, onclick: () => choose(member.name) },
       node("svg:title", {}, title), mark(member, x, y, r));
     if (member.role === "coordinator") group.append(node("svg:circle", { class: "office", cx: x, cy: y, r: r * 1.4 + 4 }));
@@ -240,7 +244,7 @@ function arrow(from, to, member, r) {
 
 function drawMembers() {
   const wanted = $("filter").value.trim().toLowerCase();
-  const text = (member) => [member.name, member.addr, member.seed && "voter", view.voters ? "" : member.seed, member.status, ...tagsOf(member)].join(" ").toLowerCase();
+  const text = (member) => [member.name, member.addr, member.seed && "voter", view.voters ? "" : member.seed, member.status, statusText(member), ...tagsOf(member)].join(" ").toLowerCase();
   const rows = view.members.filter((member) => text(member).includes(wanted));
   // Whoever needs attention comes first.
   rows.sort((one, other) => (one.status === "alive") - (other.status === "alive"));
@@ -248,7 +252,7 @@ function drawMembers() {
   $("members").replaceChildren(...rows.slice(0, ROWS_MAX).map((member) =>
     node("tr", {},
       node("td", {}, node("button", { "data-member": member.name, "aria-pressed": member.name === chosen, onclick: () => choose(member.name) }, member.name)),
-      node("td", { class: toneOf(member) }, member.status === "alive" && member.drains ? "draining" : member.status),
+      node("td", { class: toneOf(member) }, statusText(member)),
       node("td", { class: "wrap" }, ...tagsOf(member).map((tag) => node("span", { class: "tag", title: tag }, tag))),
       node("td", {}, member.addr),
       ...[isTimed(member) ? ms(member.silent_for_ms) : "", member.rtt_us === null ? "" : `${(member.rtt_us / 1000).toFixed(1)} ms`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
