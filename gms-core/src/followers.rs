@@ -73,6 +73,8 @@ pub struct Shown {
     /// Set while the process may have started behind a cut, so that a follower may know more members.
     /// It is the id of the first incarnation, by which a follower recognises this process's lists.
     pub partial: Option<MemberId>,
+    /// Whether the list is partial because its cluster is new. An older one may be about to find it.
+    pub is_filling: bool,
 }
 
 impl Shown {

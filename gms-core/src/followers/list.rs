@@ -177,7 +177,7 @@ impl MemberList {
         if let Some(ledger) = &self.ledger
             && self.shown.partial.is_some()
         {
-            ledger.spare_follower(me, listed, choice);
+            ledger.spare_follower(me, listed, self.shown.is_filling, choice);
         }
     }
 

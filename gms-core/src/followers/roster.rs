@@ -12,6 +12,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::config::MEMBERS_MAX;
 use crate::event::ViewChange;
@@ -25,6 +26,7 @@ use crate::view::{View, ViewMember};
 
 use super::doubts::{Doubts, Sign};
 use super::quiet::Distrust;
+use super::serving::RESTART_TIMEOUTS;
 use super::{Gray, Hearing, Shown};
 
 /// For how many T a member allows for being cut off.
@@ -62,6 +64,8 @@ pub(crate) struct Roster {
     half_silent_until: Timestamp,
     /// The value of [`Shown::partial`], and its end.
     partial: Option<(MemberId, Timestamp)>,
+    /// The end of [`Shown::is_filling`].
+    fills_until: Timestamp,
 }
 
 impl Roster {
@@ -132,27 +136,34 @@ impl Roster {
         self.partial.take_if(|(_, until)| facts.now >= *until);
         let partial = self.partial.map(|(id, _)| id);
         let is_same_list = list.as_ref().map(Arc::as_ptr) == self.shown.list.as_ref().map(Arc::as_ptr);
-        if is_same_list
-            && quiet == self.shown.quiet
-            && gray == self.shown.gray
-            && partial == self.shown.partial
-        {
+        let is_filling = facts.now < self.fills_until;
+        let is_same_quiet = quiet == self.shown.quiet && gray == self.shown.gray;
+        let is_same_start = partial == self.shown.partial && is_filling == self.shown.is_filling;
+        if is_same_list && is_same_quiet && is_same_start {
             return;
         }
         let mut distrusted = Vec::new();
         if hearing.deaf_since.is_some() {
             distrusted.extend(hearing.warned);
         }
-        self.shown = Arc::new(Shown { list, quiet, gray, distrusted, partial });
+        self.shown = Arc::new(Shown { list, quiet, gray, distrusted, partial, is_filling });
     }
 
     /// Calls the list partial from a process's first view, until it `reaches_most` replicas.
+    ///
+    /// That proves little in a new cluster: `--join` may list only a few hosts, which have restarted together.
     //= docs/protocol.md#rp-41
     pub(crate) fn judge_start(&mut self, facts: &Facts, reaches_most: impl FnOnce() -> bool) {
         if self.view.is_none() {
-            self.partial = Some((facts.me.id, facts.now + facts.timing().member_timeout * CUT_OFF));
+            let t = facts.timing().member_timeout;
+            self.partial = Some((facts.me.id, facts.now + t * CUT_OFF));
+            let cluster_age =
+                Duration::from_micros(facts.clock.unix_us(facts.now).saturating_sub(facts.view.epoch));
+            if cluster_age < t * RESTART_TIMEOUTS {
+                self.fills_until = facts.now + t * RESTART_TIMEOUTS;
+            }
         }
-        self.partial.take_if(|_| reaches_most());
+        self.partial.take_if(|_| facts.now >= self.fills_until && reaches_most());
     }
 
     /// Starts to follow the views of a cluster with jobs, once this member has a lease in it.

@@ -32,7 +32,7 @@ pub const RECENT: Duration = Duration::from_secs(30);
 /// Says why a follower keeps members that its own member does not know.
 pub const PARTIAL: &str = "the member has just started, and may be cut off from the others";
 /// For how many member timeouts a member that went may just be restarting.
-const RESTART_TIMEOUTS: u32 = 2;
+pub(super) const RESTART_TIMEOUTS: u32 = 2;
 /// How many former servers are remembered.
 const FORMER_MAX: usize = 1024;
 
@@ -246,17 +246,26 @@ impl Ledger {
         }
     }
 
-    /// Has a follower keep its list, if `me` has restarted behind a cut and knows at most half of it.
+    /// Has a follower keep its list, if `me` has restarted and may just not know some of its members.
+    ///
+    /// While a new cluster `is_filling`, one unknown member is enough. Later the cause can only be a cut. That
+    /// must hide half of the list, and a backend on this side is better than those behind it.
     //= docs/protocol.md#rp-41
-    pub(crate) fn spare_follower(&self, me: &MemberId, listed: &[u32], choice: &mut Choice) {
+    pub(crate) fn spare_follower(
+        &self,
+        me: &MemberId,
+        listed: &[u32],
+        is_filling: bool,
+        choice: &mut Choice,
+    ) {
         let known: BTreeSet<_> =
             self.view.records().map(service_key).chain(self.former.iter().map(|it| it.key)).collect();
         let unknown = listed.iter().filter(|key| !known.contains(key)).count();
         let is_drained =
             |it: &Member| Service::of(it, &[]) == Service::Draining && listed.contains(&service_key(it));
         let is_backend = |it: &Arc<Member>| it.id != *me && Service::of(it, &self.quiet) == Service::Serving;
-        let has_news = choice.members.iter().any(is_backend) || self.view.records().any(is_drained);
-        if unknown > 0 && unknown * 2 >= listed.len() && !has_news {
+        let may_be_cut_off = unknown * 2 >= listed.len() && !choice.members.iter().any(is_backend);
+        if unknown > 0 && (is_filling || may_be_cut_off) && !self.view.records().any(is_drained) {
             *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };
         }
     }

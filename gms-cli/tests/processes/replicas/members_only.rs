@@ -32,7 +32,7 @@ fn a_member_is_ready_but_refuses_all_work() {
         assert_eq!((&answer["cluster"], &answer["members_only"]), (&json!("shop"), &json!(true)));
     }
     assert_eq!(["GET /readyz", "GET /v1/members"].map(|it| member.http(it, "").0), [200, 200]);
-    assert!(member.get("/v1/view")["partial"].is_null());
+    until("a whole list", || member.get("/v1/view"), |it| it["partial"].is_null());
     assert_has(&member.http_text("GET /metrics"), &["\ngms_ready 1\n", "\ngms_members_only 1\n"]);
 
     let (status, problem) = member.http("POST /v1/claims", r#"{"shards":"a","count":2}"#);

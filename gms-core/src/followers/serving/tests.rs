@@ -120,7 +120,22 @@ fn a_restart_behind_a_cut_passes_only_news() {
         site.play("ssss");
         site.restart_member();
         let (listed, mut choice) = (site.listed.clone(), site.after(10, letters));
-        site.ledger.spare_follower(&id(1), &listed, &mut choice);
+        site.ledger.spare_follower(&id(1), &listed, false, &mut choice);
+        assert_eq!(choice.is_awaited, keeps, "{letters}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#rp-41
+fn a_new_cluster_drops_no_unknown_member() {
+    for (letters, keeps) in [("ss--", true), ("sss-", true), ("sf--", true), ("ssss", false), ("sd--", false)]
+    {
+        let mut site = Site::new();
+        site.play("ssss");
+        site.restart_member();
+        let listed = site.listed.clone();
+        let mut choice = site.after(1, letters);
+        site.ledger.spare_follower(&id(1), &listed, true, &mut choice);
         assert_eq!(choice.is_awaited, keeps, "{letters}");
     }
 }

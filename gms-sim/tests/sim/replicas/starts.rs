@@ -117,7 +117,7 @@ fn a_restart_beside_a_cluster_founds_none() {
 fn an_early_cluster_is_partial_at_first() {
     let mut site = Site::started(0, 2, &[0, 1], 0);
     site.forms_one_cluster(2, T / 5);
-    site.world.pass(T / 4);
+    site.world.pass(T * 7 / 4);
     assert!(site.is_partial(0) && site.is_partial(1));
     site.world.pass(T / 2);
     assert!(!site.is_partial(0) && !site.is_partial(1));
