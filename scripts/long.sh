@@ -180,6 +180,7 @@ outages() {
     compile
     released 0.1.8 GMS_RELEASED_0_1_8
     python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
+    python_step 40m "outages: gray hosts" env AT_ONCE=4 deploy/tests/gray.py "$gms"
     python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
 }
 
