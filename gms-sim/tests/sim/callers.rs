@@ -19,7 +19,7 @@ pub(crate) const PLANTED: [Planted; 5] = [
 
 /// Returns five members without invariants, which assume that all have the same list.
 fn five(seeds: usize) -> World {
-    World::new(Scenario { rejoin: true, ..plain(0, 5, seeds) }, Vec::new()).unwrap()
+    World::new(Scenario { rejoin: true, ..plain(0, 5, seeds) }, Vec::new()).expect("a valid scenario")
 }
 
 fn restart_changed(world: &mut World, host: Host, change: impl FnOnce(&mut Setup)) {

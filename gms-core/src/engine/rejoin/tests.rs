@@ -33,7 +33,7 @@ fn members_that_do_not_last_wait_ever_longer() {
 //= docs/protocol.md#vw-24
 #[test]
 fn a_member_that_lasted_comes_back_soon() {
-    for wait in waits(T * LASTING, 10) {
+    for wait in waits(T * FLAPS_WITHIN, 10) {
         assert!(wait <= Duration::from_secs(2), "{wait:?}");
     }
 }
