@@ -20,7 +20,7 @@ use crate::transport::Transport;
 
 impl MemberList {
     pub(super) fn follow(&mut self, view: Option<&Arc<View>>, state: State) -> bool {
-        self.take(crate::clock::now(), view, state, &Arc::clone(&self.shown))
+        self.take(clock::now(), view, state, &Arc::clone(&self.shown))
     }
 
     pub(super) fn set_quiet(&mut self, member: MemberId, is_quiet: bool) {
@@ -29,7 +29,7 @@ impl MemberList {
         quiet.retain(|id| *id != member);
         quiet.extend(is_quiet.then_some(member));
         // This state leaves the list as stale or current as it was.
-        self.take(crate::clock::now(), self.view.clone().as_ref(), State::Resting, &shown);
+        self.take(clock::now(), self.view.clone().as_ref(), State::Resting, &shown);
     }
 }
 
