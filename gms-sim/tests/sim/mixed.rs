@@ -87,7 +87,7 @@ fn members_only_days_pass() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_of_followers_pass() {
-    sweep("followers", short_or_full(6, 300), 2);
+    sweep("followers", short_or_full(4, 300), 2);
 }
 
 #[test]

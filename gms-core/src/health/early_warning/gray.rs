@@ -79,7 +79,7 @@ impl LinkTests {
         self.doubts.iter().filter(|(_, doubt)| doubt.is_gray).map(|(id, _)| *id)
     }
 
-    /// Handles any new message from a peer. `was_late` says that the early warning asked for it in vain.
+    /// Handles any message from a peer. `was_late` says that the early warning asked for it in vain.
     pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, was_late: bool) {
         let Some(record) = facts.contacts.get(&contact.from) else { return };
         let is_response = contact.answers == Answers::Request(RequestId::EARLY_WARNING);
