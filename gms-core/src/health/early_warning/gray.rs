@@ -91,7 +91,8 @@ impl LinkTests {
         if was_late || asks_for_tests || misses_our_datagrams(facts, record) {
             let new = || Doubt { tested_at: facts.now, ..Doubt::default() };
             let doubt = self.doubts.entry(contact.from).or_insert_with(new);
-            doubt.score = doubt.score.max(DOUBTED);
+            // A peer that asks has already missed several heartbeats.
+            doubt.score = doubt.score.max(if asks_for_tests { SUSPECT } else { DOUBTED });
             doubt.troubled_at = facts.now;
         }
         let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
