@@ -29,7 +29,8 @@ JOINS_WITHIN = 12
 GRACE_PERIOD = 7
 # The kernel's lock on a shared file shows a second holder of the cluster's lock.
 LOCKER = """while :; do
-    gms lock shared --at unix:/run/$0.sock -- sh -c 'flock -n held sleep 0.3 && echo >>locked || echo >>clashes'
+    gms lock shared --at unix:/run/$0.sock -- \\
+        sh -c 'flock -n held sleep 0.3 && echo >>locked || echo >>clashes'
     sleep 3
 done"""
 
@@ -55,7 +56,8 @@ SPELLINGS: dict[str, tuple[Callable[[int], str], tuple[int, ...]]] = {
 class Cluster:
     def __init__(self, transport: str) -> None:
         self.lab = lab = Lab()
-        sh("exec 2>&1; gms certs ca --out .; gms certs member m --cluster shop --ca . --out .; touch locked clashes")
+        sh("exec 2>&1; gms certs ca --out .; gms certs member m --cluster shop --ca . --out .")
+        sh("touch locked clashes")
         Path("hosts").write_text("".join(f"10.0.0.{it} host{it}\n" for it in HOSTS))
         sh("mount --bind hosts /etc/hosts")
         lab.timeout, lab.security, lab.flags = 5, SECURITY[transport], "--cluster shop"
@@ -121,7 +123,7 @@ def roll_out(spelling: str, cluster: Cluster) -> None:
 
 
 def cut_off(cluster: Cluster) -> None:
-    """A host that starts behind a cut founds a cluster. Status then fails on both sides, until its advice is taken."""
+    """A host that starts behind a cut founds a cluster. Status then fails on both sides."""
     lab = cluster.lab
     cluster.restart(5, join(4))
     stopped = cluster.on(4)
@@ -159,7 +161,9 @@ CHECKS: dict[str, Check] = {
     "cut_off": cut_off,
     **{name: partial(roll_out, name) for name in SPELLINGS},
 }
-SCENARIOS = {f"{name}-{transport}": (check, transport) for name, check in CHECKS.items() for transport in SECURITY}
+SCENARIOS = {
+    f"{name}-{transport}": (check, transport) for name, check in CHECKS.items() for transport in SECURITY
+}
 
 
 def play(scenario: tuple[Check, str]) -> None:
