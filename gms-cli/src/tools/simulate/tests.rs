@@ -269,7 +269,9 @@ fn a_trace_has_the_lines_of_all_members_and_is_the_same_every_time() {
     assert_eq!(names, ["m0", "m1", "m2", "m3", "m4"]);
     for (name, lines) in &by_member {
         assert_eq!(lines[0].step, "incarnation", "{name}");
-        let peers = lines.iter().filter_map(|line| line.peer.as_deref());
+        // A discovery request goes to an address, where the sender knows no member.
+        let to_members = lines.iter().filter(|line| line.message != "FindCoordinator");
+        let peers = to_members.filter_map(|line| line.peer.as_deref());
         assert!(peers.clone().count() > 0);
         peers.for_each(|peer| assert!(names.iter().any(|known| known == peer), "{name} speaks to {peer}"));
     }

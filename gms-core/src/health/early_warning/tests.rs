@@ -28,7 +28,10 @@ impl Observer {
     }
 
     fn hears(&mut self, n: u8) {
-        let head = Head { flags: self.flags, ..head(n, 0, &self.facts.view, self.ms + 1) };
+        // A peer that never acked would look deaf, and get link tests.
+        let record = self.facts.contacts.get_mut(&id(n));
+        let echo = record.map(|record| Echo { number: record.next_number(at(self.ms)), age_us: 0 });
+        let head = Head { flags: self.flags, echo, ..head(n, 0, &self.facts.view, self.ms + 1) };
         let contact = self.facts.contacts.hear(&head, at(self.ms));
         self.warning.handle_contact(&self.facts, &contact, &mut self.out);
     }
