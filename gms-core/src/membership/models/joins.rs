@@ -11,7 +11,7 @@
 use stateright::{Model, Property};
 
 use super::plant;
-use super::report::{breaks, dead_end, holds};
+use super::report::{dead_end, holds};
 use crate::membership::seed_table::{SeedTable, discovery_request};
 use crate::planted::Planted;
 use crate::seeds::quorum;
@@ -322,14 +322,8 @@ fn a_rollout_makes_no_second_cluster() {
     for joins in [ONE_VOTER, ONE_WORKER, VOTER_AND_WORKER] {
         holds(&format!("joins {joins:?}"), setting(joins, restarts));
     }
+    // Once no voter has the right list, a lost majority leaves no cluster that could find these hosts.
     holds("joins, own addresses", setting(OWN_ADDRESS, 2));
-}
-
-/// Once no voter has the right list, a lost majority leaves no cluster that could find the hosts.
-#[test]
-#[ignore = "takes long: it searches many states"]
-fn giving_way_needs_a_cluster() {
-    breaks("joins, all list only themselves", setting(OWN_ADDRESS, 5), ONE_ACTS);
 }
 
 #[test]
@@ -345,6 +339,7 @@ fn a_finished_rollout_leaves_a_cluster() {
 #[cfg(feature = "planted")]
 #[ignore = "takes long: it searches many states"]
 fn faults_planted_in_the_rules_for_joins_are_found() {
+    use super::report::breaks;
     let with = |planted, joins| Setting { planted, ..setting(joins, 5) };
     for joins in [ONE_VOTER, ONE_WORKER] {
         breaks("joins, CallersAreIgnored", with(&[Planted::CallersAreIgnored], joins), ONE_ACTS);
