@@ -5,6 +5,7 @@
 //! T is the member timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use gms_core::member::ClusterId;
 use gms_core::seeds::SeedList;
@@ -18,6 +19,8 @@ use crate::process::{Process, seed_host};
 
 /// For how many T voters look for a former member.
 const REMEMBERED: u32 = 120;
+/// A non-voter that has waited for long polls only about once a second, whatever T is, and may need two responses.
+const JOIN_TIME_MIN: Duration = Duration::from_secs(3);
 
 /// Whether a list names `host`, in any spelling.
 pub(crate) fn names_host(list: &SeedList, host: Host) -> bool {
@@ -133,7 +136,7 @@ impl Observer for JoinersGetIn {
             self.acts_since.entry(index).or_insert(look.now);
         }
 
-        let limit = t * 12 / 5 + look.truth.conditions.loss_allowance(look.now, t);
+        let limit = JOIN_TIME_MIN.max(t * 12 / 5) + look.truth.conditions.loss_allowance(look.now, t);
         let has_lasted = |since: Timestamp| look.now.since(since) >= limit;
         if !has_lasted(look.truth.changed_at) {
             return Ok(());
