@@ -171,18 +171,21 @@ ROWS = {
     "stray_voter": sole_voter("123", takes="by mistake, restart it with", pastes_on="1"),
     "stray_voter_everywhere": sole_voter("123", takes="by mistake, restart it with", pastes_on="231"),
     "sole_voter": sole_voter("1", takes="restart this member with", pastes_on="23"),
-    "sole_voter_everywhere": sole_voter("1", takes="restart this member with", pastes_on="123"),
+    "sole_voter_everywhere": sole_voter("1", takes="restart this member with", pastes_on="231"),
+    # While the voter restarts, the others may found their cluster, to which it then gives way.
+    "sole_voter_first": sole_voter(
+        "123", takes="restart this member with", pastes_on="123", then={1: "123", 2: "123", 3: "123"}
+    ),
     "guest_of_sole_voter": Row(
         {1: "1", 4: "189"}, 4, "only voter is 10.0.0.1", "1", ("1",), "this member with", "4", founders=1
     ),
     "voter_with_another_list": Row(
         {1: "123", 2: "123", 3: "389"},
         1,
-        "10.0.0.3:7790 has other seeds",
+        "h3 was started with another --join list",
         "123",
         ("123",),
-        "at 10.0.0.3:7790 with",
-        "3",
+        then={3: "123"},
         founders=2,
         sources=("status",),
     ),
