@@ -85,7 +85,7 @@ pub fn run_peers(args: &PeersArgs, transports: &[Factory]) -> Result<(), Failure
     let ended = runtime()?.block_on(async {
         let mut transports = Vec::new();
         for _ in 0..args.count {
-            transports.push(open(factory).await?);
+            transports.push(open_peer(factory).await?);
         }
         let peers = Peers::connect(transports, args.member).await?;
         writeln!(std::io::stdout(), "{}", serde_json::to_string(&peers.addresses())?)?;
@@ -94,7 +94,13 @@ pub fn run_peers(args: &PeersArgs, transports: &[Factory]) -> Result<(), Failure
     ended.map_err(failed)
 }
 
-/// Opens a transport. As in a real member, its I/O moves to this thread if the transport allows it.
+/// Opens a peer's transport, which keeps its own thread. Not every transport can give that up, and peers on
+/// one thread would send in batches, which cost the member fewer wake-ups.
+async fn open_peer(factory: Factory) -> Result<Arc<dyn Transport>, Box<dyn Error>> {
+    Ok((factory.bind)(ANY_PORT).await?.into())
+}
+
+/// Opens the measured transport. As in a real member, its I/O moves to this thread if it can.
 async fn open(factory: Factory) -> Result<Arc<dyn Transport>, Box<dyn Error>> {
     let transport = (factory.bind)(ANY_PORT).await?;
     let io = transport.hand_over_io();
@@ -136,7 +142,7 @@ mod tests {
     async fn the_member_records_its_peers_heartbeats() {
         for factory in Carrier::ALL.map(Carrier::factory) {
             let transport = open(factory).await.unwrap();
-            let others = vec![open(factory).await.unwrap(), open(factory).await.unwrap()];
+            let others = vec![open_peer(factory).await.unwrap(), open_peer(factory).await.unwrap()];
             let connecting = Peers::connect(others, transport.endpoint().addr);
             let peers = member::echo_until(&*transport, connecting).await.unwrap().unwrap();
             let mut member = Member::new(transport, peers.addresses());
@@ -146,5 +152,11 @@ mod tests {
             };
             assert_eq!(Vec::from_iter(rates.iter().map(|rate| rate.datagrams > 0)), [true; 2]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_peer_over_udp_keeps_its_thread_like_one_over_quic() {
+        let peer = open_peer(Carrier::Udp.factory()).await.unwrap();
+        assert!(peer.hand_over_io().is_some());
     }
 }

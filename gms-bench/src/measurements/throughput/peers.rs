@@ -1,7 +1,7 @@
 //! The load of the throughput benchmark: peers that each keep one heartbeat in flight.
 //!
-//! A peer is a task with a real transport, but without a state machine. All share one thread, unless
-//! the transport brings its own. A lost heartbeat or answer only pauses its peer.
+//! A peer is a task with a real transport, but without a state machine. The tasks share one thread, and
+//! each transport keeps its own. A lost heartbeat or answer only pauses its peer.
 
 use std::error::Error;
 use std::net::SocketAddr;
