@@ -39,8 +39,8 @@ impl Options {
     /// Makes [`serve`](crate::serve) speak HTTPS. A mounted router leaves TLS to your server.
     ///
     /// Both PEM files are read for each connection, so a renewed certificate is used at once. While
-    /// they are unusable, the previous one stays. Status and the log warn before it expires. The
-    /// process's default rustls provider is neither used nor set.
+    /// they are unusable or their disk hangs, the previous one stays. Status and the log warn before it
+    /// expires. The process's default rustls provider is neither used nor set.
     ///
     /// # Errors
     ///

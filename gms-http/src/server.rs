@@ -34,7 +34,7 @@ impl Server {
         limits: Limits,
     ) -> io::Result<Self> {
         let addr = listener.local_addr()?;
-        let kind = identity.map_or(Kind::Tcp, Kind::Tls);
+        let kind = identity.map(Identity::follow).transpose()?.map_or(Kind::Tcp, Kind::Tls);
         Ok(Self { addr, serving: Serving::start(listener.into(), kind, router, limits)?, recorder: None })
     }
 
@@ -64,9 +64,7 @@ impl Serving {
         // After a restart all clients come at once, and the standard library queues only 128.
         rustix::net::listen(&listener, i32::MAX)?;
         let (stop, stopped) = watch::channel(false);
-        let watching = if let Kind::Tls(identity) = &kind { Some(identity.watch()?) } else { None };
         let serve = async move {
-            let _watching = watching;
             match AsyncFd::new(listener) {
                 Ok(listener) => listen::serve(listener, kind, router, &limits, stopped).await,
                 Err(error) => tracing::error!(target: "gms::http", %error, "the http interface can't listen"),

@@ -1,19 +1,23 @@
 //! The server's certificate: follows its files, and warns before it expires.
 //!
-//! Each connection rereads the files, so a renewal counts at once. But a renewal replaces two files one
+//! Each connection has the files reread, so a renewal counts at once. But a renewal replaces two files one
 //! after the other, and may bring a certificate that is not valid yet. So the previous certificate stays
 //! until the files hold a usable one. A poll notices changes and dates while no client connects.
+//!
+//! Only the poll's thread reads the files, so that a hung disk can't freeze the server.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
 use gms_api::Warning;
 use gms_api::convert::warning;
+use gms_core::clock;
 use gms_x509::{Reminder, Stage, Summary, dates};
+use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -25,6 +29,20 @@ use crate::error::Error;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Unusable files are a problem from this many polls in a row. Before that, a renewal may be under way.
 const BAD_POLLS_MIN: u32 = 3;
+/// How long a new connection waits for the files. It then gets the certificate in use.
+const READ_MAX: Duration = Duration::from_millis(250);
+/// The most connections that wait for the files. Further ones get the certificate in use at once.
+const WAITING_MAX: usize = 256;
+
+/// A connection's request to reread the files. It is dropped when that is done.
+type Request = oneshot::Sender<()>;
+
+/// An identity whose files a thread follows, until the last clone is dropped.
+#[derive(Clone)]
+pub(crate) struct Followed {
+    identity: Identity,
+    requests: SyncSender<Request>,
+}
 
 /// The files with a certificate and its key, and what is in use. Clones share that.
 #[derive(Clone)]
@@ -48,6 +66,17 @@ struct Served {
     refusal: Option<String>,
 }
 
+impl Followed {
+    /// Has the files read again, so that a renewed certificate is used at once.
+    pub(crate) async fn acceptor(&self) -> TlsAcceptor {
+        let (request, done) = oneshot::channel();
+        if self.requests.try_send(request).is_ok() {
+            let _ = tokio::time::timeout(READ_MAX, done).await;
+        }
+        self.identity.acceptor()
+    }
+}
+
 impl Identity {
     /// Checks that the files can be used. Wrong dates only cause warnings: a member that does not start
     /// would also cost its cluster a vote.
@@ -57,10 +86,7 @@ impl Identity {
         Ok(Self { cert: cert.to_owned(), key: key.to_owned(), served })
     }
 
-    /// Reads the files again, so that a renewed certificate is used at once.
-    pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        // The poll reports unusable files once, instead of for each connection.
-        drop(self.reload());
+    fn acceptor(&self) -> TlsAcceptor {
         let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&self.served().certified)));
         // The process's default provider may be another one, or ambiguous, which would panic.
         let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
@@ -84,15 +110,15 @@ impl Identity {
         dated.chain(served.refusal.as_deref().map(refused)).collect()
     }
 
-    /// Polls the files and logs their problems, until the returned sender is dropped. The poll has its own
-    /// thread, so that a hung disk can't freeze open connections.
-    pub(crate) fn watch(&self) -> io::Result<Sender<()>> {
-        let (this, (running, ended)) = (self.clone(), mpsc::channel());
-        std::thread::Builder::new().name("gms-https-files".into()).spawn(move || this.poll(&ended))?;
-        Ok(running)
+    /// Starts the thread that polls the files and logs their problems.
+    pub(crate) fn follow(self) -> io::Result<Followed> {
+        let (requests, received) = mpsc::sync_channel(WAITING_MAX);
+        let this = self.clone();
+        std::thread::Builder::new().name("gms-https-files".into()).spawn(move || this.poll(&received))?;
+        Ok(Followed { identity: self, requests })
     }
 
-    fn poll(&self, ended: &Receiver<()>) {
+    fn poll(&self, requests: &Receiver<Request>) {
         let mut bad_polls = 0_u32;
         loop {
             let refusal = self.reload().err();
@@ -100,10 +126,26 @@ impl Identity {
             for problem in self.take_due(refusal.filter(|_| bad_polls >= BAD_POLLS_MIN)) {
                 tracing::warn!(target: "gms::http", "{}: {}", problem.what.trim_end_matches('.'), problem.next);
             }
-            if ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+            if !self.serve_until_next_poll(requests) {
                 return;
             }
         }
+    }
+
+    /// Rereads the files for new connections. Returns `false` once the server has ended.
+    fn serve_until_next_poll(&self, requests: &Receiver<Request>) -> bool {
+        let next_poll = clock::now() + POLL_INTERVAL;
+        while clock::now() < next_poll {
+            let first = match requests.recv_timeout(next_poll.since(clock::now())) {
+                Ok(request) => request,
+                Err(error) => return error == RecvTimeoutError::Timeout,
+            };
+            let others: Vec<_> = requests.try_iter().take(WAITING_MAX).collect();
+            // The poll reports unusable files once, instead of for each connection.
+            drop(self.reload());
+            drop((first, others));
+        }
+        true
     }
 
     /// Records the result of a poll, and returns the problems to log.
@@ -237,4 +279,37 @@ fn read<T: PemObject>(file: &Path) -> io::Result<Vec<T>> {
     let damaged = |_| io::Error::new(io::ErrorKind::InvalidData, "a PEM section is damaged");
     let items: Vec<T> = T::pem_slice_iter(text.as_bytes()).collect::<Result<_, _>>().map_err(damaged)?;
     if items.is_empty() { Err(io::Error::other(pem::Error::NoItemsFound)) } else { Ok(items) }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// Writes a new certificate and key, and returns the certificate.
+    fn renew(cert: &Path, key: &Path) -> CertificateDer<'static> {
+        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+        fs::write(cert, made.cert.pem()).unwrap();
+        fs::write(key, made.signing_key.serialize_pem()).unwrap();
+        made.cert.der().clone()
+    }
+
+    #[tokio::test]
+    async fn a_connection_waits_for_the_files_but_never_reads_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let (cert, key) = (dir.path().join("m.pem"), dir.path().join("m.key"));
+        let old = renew(&cert, &key);
+        let identity = Identity::new(&cert, &key).unwrap();
+        let (requests, received) = mpsc::sync_channel(WAITING_MAX);
+        let followed = Followed { identity: identity.clone(), requests };
+        let new = renew(&cert, &key);
+        // Nobody takes the request, as if the thread hung on a disk.
+        followed.acceptor().await;
+        assert_eq!(identity.served().certified.cert, [old]);
+
+        drop(followed);
+        while identity.serve_until_next_poll(&received) {}
+        assert_eq!(identity.served().certified.cert, [new]);
+    }
 }

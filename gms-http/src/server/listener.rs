@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::peer::{Peer, PeerStream};
-use crate::tls::Identity;
+use crate::tls::Followed;
 
 /// How long a client on another host may leave data unacknowledged. Linux would wait for a quarter of an
 /// hour, in which a vanished reader of events would keep its place.
@@ -24,7 +24,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 #[derive(Clone)]
 pub(crate) enum Kind {
     Tcp,
-    Tls(Identity),
+    Tls(Followed),
     Unix,
 }
 
@@ -50,7 +50,7 @@ impl Kind {
             crate::platform::set_user_timeout(&stream, UNACKNOWLEDGED_MAX_MS);
         }
         let Self::Tls(identity) = self else { return Some((Box::new(stream), None)) };
-        let acceptor = identity.acceptor();
+        let acceptor = identity.acceptor().await;
         let stream = tokio::time::timeout(patience, Box::pin(acceptor.accept(stream))).await.ok()?.ok()?;
         Some((Box::new(stream), None))
     }
