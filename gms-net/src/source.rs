@@ -10,12 +10,19 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::os::fd::AsFd;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use socket2::{Domain, Socket, Type};
 
 use crate::socket::cap_segments;
+
+/// How long a TCP dial may stay unanswered before a second one starts beside it, as in RFC 8305. Linux
+/// itself repeats a lost SYN only after a second.
+pub const SPARE_AFTER: Duration = Duration::from_millis(250);
 
 /// The address from which a transport sends.
 #[derive(Debug)]
@@ -76,6 +83,11 @@ impl Source {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Returns whether a connection that was started has been accepted or has failed. It keeps its error.
+pub fn is_dial_over(stream: &impl AsFd) -> bool {
+    poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(&Timespec::default())) == Ok(1)
 }
 
 /// Returns whether `from` can be the source of a packet to `to`.

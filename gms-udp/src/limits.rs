@@ -50,6 +50,9 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of outgoing connections: twice what frames and checks to every member of the
 /// largest cluster need.
 pub(crate) const OUTGOING_MAX: usize = 4096;
+/// Maximum number of second sockets for dials whose SYN seems lost. If more are overdue, the cause is an
+/// outage.
+pub(crate) const SPARES_MAX: usize = 64;
 
 /// Limits on connections and queues. The defaults suit almost all clusters.
 ///

@@ -9,6 +9,7 @@
 //! retry on a new connection. A pooled connection that has [stalled](crate::stall) is replaced.
 
 mod dial;
+mod spares;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -35,6 +36,7 @@ use crate::outbox::QueuedFrame;
 use crate::purpose::{CheckStage, Purpose};
 use crate::shared::{Command, Shared};
 use crate::{socket, stall};
+use spares::Spares;
 
 /// How many connections that carried a single frame stay open for its reply.
 const SINGLE_USE_MAX: usize = 4;
@@ -55,6 +57,7 @@ pub(crate) struct Streams {
     /// The serial number of each probe or watch, by its caller's id.
     waited_for: BTreeMap<u64, usize>,
     outgoing: usize,
+    spares: Spares,
     /// The total memory of all read buffers.
     memory: usize,
     admission: Admission,
@@ -86,6 +89,7 @@ impl Streams {
             single_use: VecDeque::new(),
             waited_for: BTreeMap::new(),
             outgoing: 0,
+            spares: Spares::default(),
             memory: 0,
             admission,
             timers: BTreeSet::new(),
@@ -193,6 +197,9 @@ impl Streams {
                 None => self.arm(serial),
             }
         }
+        while let Some(serial) = self.spares.take_overdue(now) {
+            self.dial_spare(serial);
+        }
     }
 
     /// Resumes the paused connections, once the inbox has room again.
@@ -218,7 +225,7 @@ impl Streams {
 
     /// When [`handle_timeout`](Self::handle_timeout) has something to do.
     pub(crate) fn deadline(&self) -> Timestamp {
-        self.timers.first().map_or(Timestamp::FAR_FUTURE, |(at, _)| *at)
+        self.timers.first().map_or(Timestamp::FAR_FUTURE, |(at, _)| *at).min(self.spares.deadline())
     }
 
     /// Closes all connections. Partly written frames fail with `Broken`, and the others with
@@ -242,7 +249,14 @@ impl Streams {
         connection.queued = false;
         let (was_proven, was_trusted) = (connection.proven, connection.is_trusted());
         let before = connection.memory();
+        let was_connecting = connection.connecting;
+        if was_connecting {
+            self.spares.promote_winner(serial, connection);
+        }
         let driven = connection.drive(iteration, &self.shared);
+        if was_connecting && (driven.is_err() || !connection.connecting) {
+            self.spares.handle_answer(serial, connection.peer);
+        }
         self.memory = self.memory + connection.memory() - before;
         match driven {
             Ok(progress) => {
@@ -369,11 +383,14 @@ impl Streams {
     }
 
     fn insert(&mut self, serial: usize, mut connection: Connection) -> io::Result<()> {
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        self.registry.register(connection.stream_mut(), Token(serial), interest)?;
+        self.register(serial, connection.stream_mut())?;
         self.connections.insert(serial, connection);
         self.arm(serial);
         Ok(())
+    }
+
+    fn register(&self, serial: usize, stream: &mut TcpStream) -> io::Result<()> {
+        self.registry.register(stream, Token(serial), Interest::READABLE | Interest::WRITABLE)
     }
 
     /// Ensures that a timer fires no later than the connection's deadline. An earlier timer is left
@@ -404,6 +421,7 @@ impl Streams {
             self.admission.leave(connection.peer.ip(), serial);
         } else {
             self.outgoing -= 1;
+            self.spares.cancel(serial);
         }
         tracing::trace!(peer = %connection.peer, ?end, "connection ended");
         connection.count_end(&end, &self.shared.counters);

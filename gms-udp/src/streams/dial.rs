@@ -94,20 +94,38 @@ impl Streams {
         if self.outgoing >= OUTGOING_MAX {
             return Err(End::Failed(io::Error::other("too many connections of our own")));
         }
-        let stream = match purpose {
-            Purpose::Watch { .. } => watch::connect_from(&self.shared.source, to),
-            _ => self.shared.source.connect(to),
-        };
-        let stream = TcpStream::from_std(stream.map_err(End::Failed)?);
-        socket::set_nodelay(&stream);
-        if matches!(purpose, Purpose::Frames) {
-            socket::set_user_timeout(&stream);
-        }
+        let stream = self.connect(to, &purpose).map_err(End::Failed)?;
         let serial = self.new_serial();
         let crypto = StreamCrypto::dialled(Arc::clone(&self.keys), random());
         let connection = Connection::new(serial, stream, to, purpose, crypto, now, due);
         self.insert(serial, connection).map_err(End::Failed)?;
         self.outgoing += 1;
+        self.spares.handle_dial(now, serial);
         Ok(serial)
+    }
+
+    /// Starts a second socket for a connection whose dial is overdue.
+    pub(super) fn dial_spare(&mut self, serial: usize) {
+        let Some(connection) = self.connections.get(&serial) else { return };
+        // After a local error, the first socket goes on alone.
+        if self.spares.handle_overdue(connection)
+            && let Ok(mut spare) = self.connect(connection.peer, &connection.purpose)
+            && self.register(serial, &mut spare).is_ok()
+        {
+            self.spares.insert(serial, spare);
+        }
+    }
+
+    fn connect(&self, to: SocketAddr, purpose: &Purpose) -> io::Result<TcpStream> {
+        let stream = match purpose {
+            Purpose::Watch { .. } => watch::connect_from(&self.shared.source, to),
+            _ => self.shared.source.connect(to),
+        };
+        let stream = TcpStream::from_std(stream?);
+        socket::set_nodelay(&stream);
+        if matches!(purpose, Purpose::Frames) {
+            socket::set_user_timeout(&stream);
+        }
+        Ok(stream)
     }
 }

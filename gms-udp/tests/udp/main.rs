@@ -11,6 +11,8 @@ mod guides;
 mod hostile;
 mod keys;
 mod lifecycle;
+#[cfg(target_os = "linux")]
+mod lost_syn;
 mod members;
 mod probes;
 #[cfg(unix)]
