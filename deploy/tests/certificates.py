@@ -286,6 +286,9 @@ def revoke(tool: str, fault: str) -> None:
     cluster.renew(*kept)
     cluster.await_renewed(kept)
     cluster.expect("renewal_refused: .*h2")
+    cluster.linger()
+    told = Path("h2.log").read_text().count("no connection:")
+    assert 0 < told <= len(kept), f"h2 has logged its refusals of {len(kept)} hosts {told} times"
     lab.live.remove(revoked)
     cluster.trust(kept, "new")
     cluster.await_trust(kept, "new")

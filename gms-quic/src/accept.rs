@@ -84,7 +84,7 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
                 other if report::mismatch(other).is_some() => DropReason::OtherKey,
                 _ => DropReason::Malformed,
             });
-            report::failed(&shared.counters, from, &error);
+            shared.mismatches.note_failure(&shared.counters, from, &error);
             return;
         }
     };

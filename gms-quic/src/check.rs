@@ -21,8 +21,7 @@ use quinn::{
 use tokio::time::timeout;
 
 use crate::end::{self, CloseCode};
-use crate::limits::CHECK_BYTES_MAX;
-use crate::report;
+use crate::limits::{CHECK_BYTES_MAX, CHECK_RTT, CHECK_RTT_MAX};
 use crate::shared::Shared;
 use crate::socket::CheckSocket;
 use crate::tcp;
@@ -43,17 +42,29 @@ pub(crate) async fn probe(
         Err(error) => return fault_reply(Fault::of(&error), false),
     };
     let socket = Arc::new(socket);
-    let has_tcp = shared.peers().has_open_tcp(to);
+    let has_tcp = shared.has_open_tcp(to);
     let first_fault = Arc::clone(&socket).first_fault();
     // A closed port refuses every TCP connection, but only some datagrams get an ICMP error.
-    let mut fault = pin!(async { if has_tcp { tcp::fault(&shared, to).await } else { first_fault.await } });
+    let mut fault = pin!(async { if has_tcp { tcp::check(&shared, to).await } else { first_fault.await } });
     // "Connection refused" arrives quickly, and saves the cost of a handshake.
     if has_tcp && let Ok(fault) = timeout(HEAD_START, &mut fault).await {
         return fault_reply(fault, true);
     }
     let Ok(endpoint) = open(socket) else { return ProbeReply::LocalFault };
-    let asked = timeout(deadline, ask(&shared, &endpoint, to, &request, fault)).await;
+    let rtt = if has_tcp { CHECK_RTT } else { expected_rtt(&shared, to) };
+    let asked = timeout(deadline, ask(&shared, &endpoint, to, rtt, &request, fault)).await;
+    if asked == Ok(ProbeReply::Refused) {
+        shared.note_closed_port(to);
+    }
     asked.unwrap_or(ProbeReply::TimedOut)
+}
+
+/// Returns the round trip for a check that relies on ICMP. If it resent its first packet before the error
+/// could be back, each copy would use up another of the host's few errors.
+//= docs/protocol.md#wr-33
+fn expected_rtt(shared: &Shared, to: SocketAddr) -> Duration {
+    let measured = shared.peers().active(to).map(|link| link.connection.rtt());
+    measured.unwrap_or_default().clamp(CHECK_RTT, CHECK_RTT_MAX)
 }
 
 pub(crate) fn open(socket: Arc<CheckSocket>) -> std::io::Result<Endpoint> {
@@ -67,23 +78,25 @@ async fn ask(
     shared: &Shared,
     endpoint: &Endpoint,
     to: SocketAddr,
+    rtt: Duration,
     request: &[u8],
     mut fault: Pin<&mut impl Future<Output = Fault>>,
 ) -> ProbeReply {
     let tls = shared.tls();
-    let Ok(connecting) = endpoint.connect_with(tls.check.clone(), to, &tls.name) else {
+    let Ok(connecting) = endpoint.connect_with(tls.check(rtt), to, &tls.name) else {
         return ProbeReply::LocalFault;
     };
     let connection = tokio::select! {
         connected = connecting => match connected {
             Ok(connection) => connection,
             Err(error) => {
-                report::failed(&shared.counters, to, &error);
+                shared.mismatches.note_failure(&shared.counters, to, &error);
                 return end::probe_reply(&error);
             }
         },
         fault = &mut fault => return fault_reply(fault, true),
     };
+    shared.members.note_heard(to);
     let reply = tokio::select! {
         reply = exchange(&connection, request) => reply,
         fault = &mut fault => fault_reply(fault, false),

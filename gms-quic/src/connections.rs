@@ -27,7 +27,6 @@ use crate::link::Link;
 use crate::mtu;
 use crate::outbox::QueuedFrame;
 use crate::peers::{Dial, Item, Offered, Peers};
-use crate::report;
 use crate::shared::Shared;
 use crate::streams;
 use crate::tcp;
@@ -145,7 +144,7 @@ async fn dial(shared: Arc<Shared>, to: SocketAddr, attempt: Arc<Dial>) {
         let connecting = shared.connect(to)?;
         tokio::select! {
             made = shake_hands(&shared, connecting, &attempt) => made.map_err(|error| {
-                report::failed(&shared.counters, to, &error);
+                shared.mismatches.note_failure(&shared.counters, to, &error);
                 end::dial_failure(&error)
             }),
             () = attempt.refused.notified() => Err(SendFailure::Refused),
@@ -211,7 +210,7 @@ pub(crate) async fn shake_hands(
 async fn explain_slow_handshake<T>(shared: &Shared, to: SocketAddr) -> T {
     sleep(SLOW_HANDSHAKE).await;
     if mtu::is_too_small(shared.source.towards(to), to).await {
-        report::warn(to, &format!("it {}", Misfit::Mtu));
+        shared.mismatches.warn(to, &format!("it {}", Misfit::Mtu), None);
         notify_mismatch(shared, to, Misfit::Mtu);
     }
     pending().await
@@ -242,6 +241,7 @@ pub(crate) async fn serve(shared: &Arc<Shared>, link: Arc<Link>, tls: Arc<Tls>, 
 fn register(shared: &Arc<Shared>, link: &Arc<Link>, started: Timestamp) {
     // Hold the lock until the waiting messages are queued, so that newer ones can't overtake them.
     let mut peers = shared.peers();
+    remember_tcp(shared, &peers, link.peer);
     // If both sides dialled at once, `used` may be the other link to this peer.
     let (waiting, used) = peers.link(started, link, shared.limits.connect);
     for bytes in waiting.datagrams {
@@ -251,6 +251,7 @@ fn register(shared: &Arc<Shared>, link: &Arc<Link>, started: Timestamp) {
         queue(shared, &used, frame);
     }
     drop(peers);
+    shared.mismatches.forget(link.peer);
     shared.linked.notify_waiters();
     for watcher in waiting.watchers {
         // The caller may have stopped waiting.
@@ -258,9 +259,17 @@ fn register(shared: &Arc<Shared>, link: &Arc<Link>, started: Timestamp) {
     }
 }
 
+/// Keeps what the active link to `peer` has found out about TCP, before another link takes its place.
+fn remember_tcp(shared: &Shared, peers: &Peers, peer: SocketAddr) {
+    if peers.active(peer).is_some_and(|link| link.tcp.is_open() && !link.is_in_doubt()) {
+        shared.members.set_open_tcp(peer, true);
+    }
+}
+
 /// Removes a closed connection. Its unwritten frames get one retry on another.
 fn unregister(shared: &Arc<Shared>, link: &Link) {
     let mut peers = shared.peers();
+    remember_tcp(shared, &peers, link.peer);
     peers.unlink(link);
     for mut frame in link.outbox.close() {
         if frame.may_retry && !shared.shutdown.is_closing() {

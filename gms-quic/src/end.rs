@@ -76,8 +76,8 @@ impl LinkEnd {
 /// Returns the send error for a failed connection attempt.
 pub(crate) fn dial_failure(error: &ConnectionError) -> SendFailure {
     // A `Misfit` is a configuration mismatch: another transport, cluster name or CA, for example.
-    if let Some((mismatch, _)) = report::mismatch(error) {
-        return SendFailure::Misfit(mismatch);
+    if let Some(mismatch) = report::mismatch(error) {
+        return SendFailure::Misfit(mismatch.misfit);
     }
     match error {
         ConnectionError::TimedOut => SendFailure::TimedOut,

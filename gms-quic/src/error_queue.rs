@@ -1,7 +1,8 @@
 //! Reads ICMP "port unreachable" errors from the endpoint's UDP socket (Linux only).
 //!
 //! quinn ignores them, but they are an early hint that a peer has crashed. Each one fails a pending
-//! connection attempt to that address, and is reported to the failure detector.
+//! connection attempt to that address, and is reported to the failure detector. It may also hush
+//! the address (`members.rs`).
 
 use std::io;
 use std::net::SocketAddr;
@@ -39,7 +40,8 @@ pub(crate) async fn read(shared: Arc<Shared>, io: Arc<UdpSocket>) {
 }
 
 /// Reports that the port at `to` is closed.
-fn report(shared: &Shared, to: SocketAddr) {
+pub(crate) fn report(shared: &Shared, to: SocketAddr) {
+    shared.note_closed_port(to);
     shared.peers().refuse(to);
     if shared.inbox.room().datagrams > 0 {
         shared.inbox.deliver(&mut vec![Incoming::Unreachable { to }], false);

@@ -47,7 +47,9 @@
 //!                            accept -> check -> tcp
 //!                            renewal -> connections
 //! transport -> single_use -> check, connections
+//! transport -> incarnations -> streams
 //! shared -> peers -> link -> outbox
+//! shared -> socket -> members
 //! transport -> reload -> shared
 //! shared -> tls -> identity -> files, trust, verify -> expiry -> tls_error
 //! ```
@@ -67,8 +69,10 @@ mod expiry;
 mod files;
 mod gate;
 mod identity;
+mod incarnations;
 mod limits;
 mod link;
+mod members;
 mod mtu;
 mod naming;
 mod outbox;
@@ -83,6 +87,8 @@ mod socket;
 mod streams;
 mod tcp;
 mod tcp_access;
+#[cfg(test)]
+mod tests;
 mod timers;
 mod tls;
 mod tls_error;

@@ -71,6 +71,12 @@ pub(crate) const LINK_RTT: Duration = Duration::from_millis(100);
 /// The initial estimate for checks, which have less time. They resend after about 60, 180, 420 and
 /// 900 ms.
 pub(crate) const CHECK_RTT: Duration = Duration::from_millis(20);
+/// The most that a check takes over from its link's estimate, which a paused peer can inflate to seconds.
+pub(crate) const CHECK_RTT_MAX: Duration = Duration::from_millis(333);
+
+/// How long the shared socket leaves a host's ICMP errors to the checks. That covers a removal among hosts
+/// that are 80 ms apart.
+pub(crate) const HUSH_MAX: Duration = Duration::from_millis(700);
 
 /// Limits on connections and queues. The defaults suit almost all clusters.
 ///

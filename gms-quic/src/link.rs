@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use gms_core::member::canonical;
 use gms_core::transport::Certificate;
@@ -16,6 +16,13 @@ use tokio::sync::{Notify, watch};
 use crate::end::LinkEnd;
 use crate::outbox::Outbox;
 use crate::tcp_access::TcpAccess;
+
+/// A packet that only asks for an acknowledgement.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Ping {
+    pub(crate) sent_at: Timestamp,
+    acks_before: u64,
+}
 
 /// A long-lived connection, shared by the tasks that read, write and watch it.
 #[derive(Debug)]
@@ -47,6 +54,8 @@ pub(crate) struct Link {
     pub(crate) certificate: Mutex<Option<Certificate>>,
     /// Why the last handshake for a successor was refused.
     pub(crate) refusal: Mutex<Option<&'static str>>,
+    /// The last ping since the member at its address has departed (`incarnations.rs`).
+    pub(crate) ping: Mutex<Option<Ping>>,
     outdated: AtomicBool,
     end: watch::Sender<Option<LinkEnd>>,
 }
@@ -79,6 +88,7 @@ impl Link {
             cut,
             certificate: Mutex::default(),
             refusal: Mutex::default(),
+            ping: Mutex::default(),
             outdated: AtomicBool::new(false),
             end: watch::Sender::new(None),
         }
@@ -105,6 +115,31 @@ impl Link {
 
     pub(crate) fn set_outdated(&self) {
         self.outdated.store(true, Ordering::Relaxed);
+    }
+
+    /// Counts the peer's acknowledgements. Only the process that made the handshake can send one.
+    pub(crate) fn acks(&self) -> u64 {
+        self.connection.stats().frame_rx.acks
+    }
+
+    /// Whether it may lead to an incarnation that has departed.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.last_ping().is_some()
+    }
+
+    /// Records a ping that is about to be sent.
+    pub(crate) fn note_ping(&self) -> Ping {
+        let ping = Ping { sent_at: clock::now(), acks_before: self.acks() };
+        *self.ping.lock().unwrap_or_else(PoisonError::into_inner) = Some(ping);
+        ping
+    }
+
+    pub(crate) fn unanswered_ping(&self) -> Option<Ping> {
+        self.last_ping().filter(|ping| ping.acks_before == self.acks())
+    }
+
+    fn last_ping(&self) -> Option<Ping> {
+        *self.ping.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports the end to the callers of [`Self::ended`]. Only the first call counts.

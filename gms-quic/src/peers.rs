@@ -227,10 +227,9 @@ impl Peers {
         self.links.values().find(|link| link.tcp.is_opened_by(password)).map(|link| Arc::clone(&link.tcp))
     }
 
-    /// Returns whether a TCP connection to this peer has succeeded, so that no firewall is in the
-    /// way.
-    pub(crate) fn has_open_tcp(&self, to: SocketAddr) -> bool {
-        matches!(self.by_addr.get(&to), Some(Peer::Linked(link)) if link.tcp.is_open())
+    /// Returns the active link to this address.
+    pub(crate) fn active(&self, to: SocketAddr) -> Option<&Arc<Link>> {
+        if let Some(Peer::Linked(link)) = self.by_addr.get(&to) { Some(link) } else { None }
     }
 
     /// Returns whether `link` is the active one for its address.

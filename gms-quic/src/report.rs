@@ -1,10 +1,12 @@
 //! Explains handshakes that failed because of a configuration mismatch ([`Misfit`]).
 //!
 //! It translates QUIC errors and TLS alerts into advice for the operator: the peer uses another
-//! transport or cluster name, or a certificate was rejected.
+//! transport or cluster name, or a certificate was rejected. A refused peer keeps trying, so the log tells
+//! each host's mismatch only once while it lasts.
 
-use std::net::SocketAddr;
-use std::sync::Mutex;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gms_core::transport::Misfit;
@@ -14,6 +16,11 @@ use quinn::ConnectionError;
 
 /// Minimum time between warnings, so that a hostile peer can't flood the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A mismatch is over when it has not occurred for this long. That is longer than any pause between trials.
+const LASTS: Duration = Duration::from_secs(300);
+/// The most mismatches that are remembered, which is enough for the largest cluster.
+const LOGGED_MAX: usize = 1024;
 
 /// When any transport of this process last logged a warning.
 static LOGGED_AT: Mutex<Option<Timestamp>> = Mutex::new(None);
@@ -29,13 +36,21 @@ const DECRYPT_ERROR: u64 = ALERTS + 51;
 const CERTIFICATE_REQUIRED: u64 = ALERTS + 116;
 const NO_COMMON_PROTOCOL: u64 = ALERTS + 120;
 
+/// Why two members can't connect.
+pub(crate) struct Mismatch {
+    pub(crate) misfit: Misfit,
+    advice: String,
+    /// The words of the TLS library or the peer. They may change with each attempt.
+    detail: Option<String>,
+}
+
 /// Returns the mismatch and advice on fixing it, or `None` if the connection failed for another
 /// reason.
-pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
+pub(crate) fn mismatch(error: &ConnectionError) -> Option<Mismatch> {
     let (code, theirs, reason) = match error {
         ConnectionError::VersionMismatch => {
             let why = "it does not speak QUIC: does that member run with another --transport?";
-            return Some((Misfit::Transport, why.into()));
+            return Some(Mismatch { misfit: Misfit::Transport, advice: why.into(), detail: None });
         }
         ConnectionError::TransportError(error) => (u64::from(error.code), false, error.reason.clone()),
         ConnectionError::ConnectionClosed(close) => {
@@ -48,11 +63,11 @@ pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
     let why = match code {
         NO_COMMON_PROTOCOL => {
             let why = "it belongs to a cluster of another name: compare --cluster";
-            return Some((Misfit::Cluster, why.into()));
+            return Some(Mismatch { misfit: Misfit::Cluster, advice: why.into(), detail: None });
         }
         CERTIFICATE_REQUIRED => {
             let why = "certificates are demanded and one side shows none: give every member --tls-cert";
-            return Some((Misfit::Certificate, why.into()));
+            return Some(Mismatch { misfit: Misfit::Certificate, advice: why.into(), detail: None });
         }
         CERTIFICATE_EXPIRED => "expired or not valid yet: look at its dates, and at the clocks",
         UNKNOWN_CA | DECRYPT_ERROR if !theirs => {
@@ -66,7 +81,7 @@ pub(crate) fn mismatch(error: &ConnectionError) -> Option<(Misfit, String)> {
         _ if (ALERTS..ALERTS + 256).contains(&code) => "the handshake failed",
         _ => return None,
     };
-    Some((Misfit::Certificate, format!("{whose}: {why} ({reason})")))
+    Some(Mismatch { misfit: Misfit::Certificate, advice: format!("{whose}: {why}"), detail: Some(reason) })
 }
 
 /// Returns why TLS refused a handshake with a member, or `None` if it failed for another reason.
@@ -89,21 +104,68 @@ pub(crate) fn refusal(error: &ConnectionError) -> Option<&'static str> {
     })
 }
 
-/// Counts and logs a failed handshake, if a mismatch caused it.
-pub(crate) fn failed(counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
-    let Some((_, why)) = mismatch(error) else { return };
-    counters.frames_dropped.add(1);
-    warn(peer, &why);
+/// The mismatches that a transport has logged, and when each last occurred.
+///
+/// They are kept by host, because each check comes from another port.
+#[derive(Debug, Default)]
+pub(crate) struct Mismatches(Mutex<BTreeMap<(IpAddr, String), Timestamp>>);
+
+impl Mismatches {
+    /// Counts and logs a failed handshake, if a mismatch caused it.
+    pub(crate) fn note_failure(&self, counters: &Counters, peer: SocketAddr, error: &ConnectionError) {
+        let Some(Mismatch { advice, detail, .. }) = mismatch(error) else { return };
+        counters.frames_dropped.add(1);
+        self.warn(peer, &advice, detail.as_deref());
+    }
+
+    /// Logs why there is no connection to `peer`, unless that is known or a warning was just logged.
+    pub(crate) fn warn(&self, peer: SocketAddr, advice: &str, detail: Option<&str>) {
+        let now = clock::now();
+        if self.is_repeat(now, peer, advice) || !take_turn(now) {
+            return;
+        }
+        self.remember(now, peer, advice);
+        let why = detail.map_or_else(|| advice.to_owned(), |detail| format!("{advice} ({detail})"));
+        tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(&why));
+    }
+
+    /// Notes that a handshake with `peer` has worked, so that its next mismatch is news.
+    pub(crate) fn forget(&self, peer: SocketAddr) {
+        self.logged().retain(|(host, _), _| *host != peer.ip());
+    }
+
+    /// Returns whether a logged mismatch still lasts, and notes that it has occurred again.
+    fn is_repeat(&self, now: Timestamp, peer: SocketAddr, advice: &str) -> bool {
+        match self.logged().get_mut(&(peer.ip(), advice.to_owned())) {
+            Some(last) if now.since(*last) < LASTS => {
+                *last = now;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    fn remember(&self, now: Timestamp, peer: SocketAddr, advice: &str) {
+        let mut logged = self.logged();
+        logged.retain(|_, last| now.since(*last) < LASTS);
+        if logged.len() < LOGGED_MAX {
+            logged.insert((peer.ip(), advice.to_owned()), now);
+        }
+    }
+
+    fn logged(&self) -> MutexGuard<'_, BTreeMap<(IpAddr, String), Timestamp>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-/// Logs why there is no connection to `peer`, unless a warning was just logged.
-pub(crate) fn warn(peer: SocketAddr, why: &str) {
-    let now = clock::now();
-    let Ok(mut logged_at) = LOGGED_AT.lock() else { return };
-    if logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL) {
+/// Returns whether this process may log another warning now.
+fn take_turn(now: Timestamp) -> bool {
+    let mut logged_at = LOGGED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_due = logged_at.is_none_or(|at| now.since(at) >= LOG_INTERVAL);
+    if is_due {
         *logged_at = Some(now);
-        tracing::warn!(target: "gms::quic", %peer, "no connection: {}", gms_text::escape(why));
     }
+    is_due
 }
 
 #[cfg(test)]
@@ -121,16 +183,32 @@ mod tests {
                 frame_type: None,
                 reason: "x".into(),
             };
-            mismatch(&ConnectionError::ConnectionClosed(close)).map(|(_, why)| why).unwrap_or_default()
+            mismatch(&ConnectionError::ConnectionClosed(close)).map(|it| it.advice).unwrap_or_default()
         };
         // Two CAs of one name differ in their keys: the signature does not fit.
         for alert in [48, 51] {
             assert!(why(alert).contains("another CA has signed it"), "{}", why(alert));
         }
         let unsigned = ConnectionError::TransportError(quinn::TransportErrorCode::crypto(48).into());
-        let (_, said) = mismatch(&unsigned).unwrap();
+        let said = mismatch(&unsigned).unwrap().advice;
         assert!(said.contains("or that member was started without --tls-cert"), "{said}");
         assert!(why(43).contains("for servers and for clients"));
         assert!(why(45).contains("look at its dates"));
+    }
+
+    #[test]
+    fn a_mismatch_is_news_only_once_while_it_lasts() {
+        let mismatches = Mismatches::default();
+        let peer = |port| SocketAddr::from(([10, 0, 0, 1], port));
+        let at = |seconds: u64| Timestamp::from_millis(seconds * 1000);
+        mismatches.remember(at(0), peer(1), "expired");
+        for second in (2..1000).step_by(2) {
+            assert!(mismatches.is_repeat(at(second), peer(2), "expired"));
+        }
+        assert!(!mismatches.is_repeat(at(1000), peer(1), "another CA"));
+        assert!(!mismatches.is_repeat(at(1000), ([10, 0, 0, 2], 1).into(), "expired"));
+        assert!(!mismatches.is_repeat(at(1000) + LASTS, peer(1), "expired"));
+        mismatches.forget(peer(1));
+        assert!(!mismatches.is_repeat(at(1000), peer(1), "expired"));
     }
 }

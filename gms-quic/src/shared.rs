@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use gms_core::clock;
 use gms_core::transport::{CheckHandle, SendFailure, TransportError};
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
@@ -26,7 +27,9 @@ use crate::end::CloseCode;
 use crate::gate::Gate;
 use crate::limits::Limits;
 use crate::link::Link;
+use crate::members::Members;
 use crate::peers::Peers;
+use crate::report::Mismatches;
 use crate::shutdown::Shutdown;
 use crate::socket::SharedSocket;
 use crate::tls::Tls;
@@ -54,6 +57,8 @@ pub(crate) struct Shared {
     own: SocketAddr,
     pub(crate) source: Arc<Source>,
     pub(crate) rations: Arc<Rations>,
+    pub(crate) members: Arc<Members>,
+    pub(crate) mismatches: Mismatches,
     /// Datagrams being sent on a stream of their own.
     pub(crate) large_datagrams: AtomicUsize,
     /// Notified when the certificates are replaced.
@@ -99,6 +104,8 @@ impl Shared {
             own,
             source: Arc::clone(&socket.source),
             rations: Arc::clone(&socket.rations),
+            members: Arc::clone(&socket.members),
+            mismatches: Mismatches::default(),
             large_datagrams: AtomicUsize::new(0),
             replaced: Notify::new(),
             outdated: Notify::new(),
@@ -181,6 +188,20 @@ impl Shared {
         endpoint
             .connect_with(tls.link.clone(), for_socket(to, self.mapped), &tls.name)
             .map_err(|_| SendFailure::Local)
+    }
+
+    /// Returns whether a TCP connection to this peer has succeeded, so that no firewall is in the way.
+    //= docs/protocol.md#wr-6
+    pub(crate) fn has_open_tcp(&self, to: SocketAddr) -> bool {
+        let peers = self.peers();
+        peers.active(to).is_some_and(|link| link.tcp.is_open()) || self.members.has_open_tcp(to)
+    }
+
+    /// Handles an ICMP "port unreachable". Without TCP, the checks need the host's further errors.
+    pub(crate) fn note_closed_port(&self, at: SocketAddr) {
+        if !self.has_open_tcp(at) {
+            self.members.hush(clock::now(), at);
+        }
     }
 
     pub(crate) fn gate(&self) -> MutexGuard<'_, Gate> {

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use gms_core::clock;
+use gms_core::member::canonical;
 use gms_net::answers::Answers;
 use gms_net::fault::Fault;
 use gms_net::ration::Rations;
@@ -26,6 +27,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::watch;
 
 use crate::limits::SEGMENTS_MAX;
+use crate::members::Members;
 
 /// Polls a socket for writability. Each connection has its own.
 struct Writable {
@@ -65,6 +67,7 @@ pub(crate) struct SharedSocket {
     /// The rate limiter for responses to peers that use the plain UDP transport.
     answers: Mutex<Answers>,
     pub(crate) rations: Arc<Rations>,
+    pub(crate) members: Arc<Members>,
     state: UdpSocketState,
     pub(crate) source: Arc<Source>,
 }
@@ -78,6 +81,7 @@ impl SharedSocket {
             io: Arc::new(UdpSocket::from_std(socket)?),
             answers: Mutex::new(answers),
             rations: Arc::default(),
+            members: Arc::default(),
             state,
             source,
         })
@@ -133,9 +137,13 @@ impl AsyncUdpSocket for SharedSocket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        if !self.rations.admit(clock::now(), &*self.io, transmit.destination.ip(), transmit.contents.len()) {
-            tracing::debug!(to = %transmit.destination, "a packet for a silent host was dropped: raise net.core.wmem_max");
+        let now = clock::now();
+        if self.members.is_hushed(now, canonical(transmit.destination)) {
             // To quinn this is a lost packet.
+            return Ok(());
+        }
+        if !self.rations.admit(now, &*self.io, transmit.destination.ip(), transmit.contents.len()) {
+            tracing::debug!(to = %transmit.destination, "a packet for a silent host was dropped: raise net.core.wmem_max");
             return Ok(());
         }
         self.io.try_io(Interest::WRITABLE, || self.send(transmit))
@@ -154,7 +162,10 @@ impl AsyncUdpSocket for SharedSocket {
             // again.
             if let Ok(count) = read {
                 let now = clock::now();
-                meta[..count].iter().for_each(|it| self.rations.note_heard(now, it.addr.ip()));
+                for packet in &meta[..count] {
+                    self.rations.note_heard(now, packet.addr.ip());
+                    self.members.note_heard(canonical(packet.addr));
+                }
                 self.respond_to_udp_peers(bufs, &meta[..count]);
                 return Poll::Ready(Ok(count));
             }

@@ -279,6 +279,14 @@ async fn write_frame(
     stream.write_chunk(frame.bytes.clone()).await
 }
 
+/// Sends an empty stream, which the peer acknowledges and ignores. quinn offers no bare ping.
+pub(crate) async fn write_nothing(link: Arc<Link>) {
+    // If this fails, the connection is over.
+    if let Ok(mut stream) = link.connection.open_uni().await {
+        let _ = stream.finish();
+    }
+}
+
 /// Sends a datagram that is too large for a packet over a stream of its own.
 pub(crate) async fn write_datagram(link: Arc<Link>, bytes: Bytes) {
     let written = async {

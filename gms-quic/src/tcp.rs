@@ -11,6 +11,7 @@
 
 use std::collections::VecDeque;
 use std::future::pending;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use gms_core::member::{MemberId, canonical};
 use gms_core::transport::{DropReason, NoProof, Watch, WatchEnd, WatchReport};
 use gms_net::fault::Fault;
+use gms_net::source::SPARE_AFTER;
 use gms_net::strangers::LEAD_QUIC;
 use gms_net::watch::{self, Handshake};
 use socket2::{SockRef, TcpKeepalive};
@@ -177,8 +179,13 @@ pub(crate) async fn test_reachability(shared: Arc<Shared>, link: Arc<Link>) {
     // The peer may only have been busy.
     let retries = async {
         let mut pause = TRY_AGAIN_MIN;
+        let acks_before = link.acks();
         sleep(pause).await;
         while !is_reachable(&shared, &link).await {
+            // A peer that lives on without TCP has got a firewall, whose refusals must not count.
+            if link.acks() > acks_before {
+                shared.members.set_open_tcp(link.peer, false);
+            }
             pause = (pause * 2).min(TRY_AGAIN_MAX);
             sleep(pause).await;
         }
@@ -200,8 +207,8 @@ pub(crate) async fn watch(shared: Arc<Shared>, link: Arc<Link>) -> WatchEnd {
     let stream = match stream {
         Some(stream) => stream,
         // The port was reachable before, so this failure may be a crash. Connect again to find out.
-        None if access.is_open() => {
-            return if fault(&shared, peer).await == Fault::Refused {
+        None if access.is_open() || shared.has_open_tcp(peer) => {
+            return if fault(dial(&shared, peer).await).await == Fault::Refused {
                 WatchEnd::Refused
             } else {
                 WatchEnd::Broken
@@ -241,13 +248,34 @@ async fn ended(mut stream: TcpStream, goodbye: Password) -> WatchReport {
 
 /// Connects to `to` for a liveness check, and waits until the connection is refused or closed.
 //= docs/protocol.md#fd-21
-pub(crate) async fn fault(shared: &Shared, to: SocketAddr) -> Fault {
-    let connected = async {
-        let stream = TcpStream::from_std(shared.source.connect(to)?)?;
-        stream.writable().await?;
-        stream.take_error()?.map_or(Ok(stream), Err)
+//= docs/protocol.md#wr-32
+pub(crate) async fn check(shared: &Shared, to: SocketAddr) -> Fault {
+    // Linux repeats a lost SYN only after a second.
+    let spare = async {
+        sleep(SPARE_AFTER).await;
+        match dial(shared, to).await {
+            Err(error) if Fault::of(&error) != Fault::Refused => pending().await,
+            answered => answered,
+        }
     };
-    match connected.await {
+    // The other connection is closed, so a check counts only one refusal.
+    let first_answer = tokio::select! {
+        biased;
+        dialled = dial(shared, to) => dialled,
+        dialled = spare => dialled,
+    };
+    fault(first_answer).await
+}
+
+async fn dial(shared: &Shared, to: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::from_std(shared.source.connect(to)?)?;
+    stream.writable().await?;
+    stream.take_error()?.map_or(Ok(stream), Err)
+}
+
+/// Returns the refusal of a dial, or waits until its connection is closed.
+async fn fault(dialled: io::Result<TcpStream>) -> Fault {
+    match dialled {
         // The kernel also accepts for a paused process, and closes the connection if that process
         // dies.
         Ok(mut stream) => {

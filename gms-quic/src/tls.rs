@@ -20,8 +20,8 @@ use crate::congestion;
 use crate::expiry::CertificateInfo;
 use crate::identity::{Identity, Material};
 use crate::limits::{
-    BIDI_STREAMS_MAX, CHECK_RTT, CONNECTION_WINDOW, DATAGRAM_BUFFER, FIRST_WINDOW, LINK_RTT, SEND_WINDOW,
-    STREAM_WINDOW, UNI_STREAMS_MAX,
+    BIDI_STREAMS_MAX, CONNECTION_WINDOW, DATAGRAM_BUFFER, FIRST_WINDOW, LINK_RTT, SEND_WINDOW, STREAM_WINDOW,
+    UNI_STREAMS_MAX,
 };
 use crate::naming;
 use crate::tls_error::TlsError;
@@ -39,8 +39,10 @@ const WAITING_BYTES_ALL: u64 = 1 << 20;
 pub(crate) struct Tls {
     /// For outgoing links.
     pub(crate) link: ClientConfig,
-    /// For outgoing checks.
-    pub(crate) check: ClientConfig,
+    /// For outgoing checks, apart from the settings that [`Self::check`] adds.
+    check: ClientConfig,
+    /// QUIC's idle timeout.
+    idle: Duration,
     /// For incoming connections of both kinds.
     pub(crate) server: ServerConfig,
     /// The DNS name that this cluster's certificates must have.
@@ -58,6 +60,13 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
+    /// Returns the configuration for an outgoing check that expects this round trip.
+    pub(crate) fn check(&self, rtt: Duration) -> ClientConfig {
+        let mut config = self.check.clone();
+        config.transport_config(Arc::new(transport(self.idle, rtt)));
+        config
+    }
+
     /// Returns whether both configurations present the same certificate chain.
     pub(crate) fn has_same_chain(&self, other: &Self) -> bool {
         self.credentials.as_ref().map(|it| &it.chain) == other.credentials.as_ref().map(|it| &it.chain)
@@ -70,8 +79,8 @@ impl Tls {
     }
 }
 
-/// The keys for stateless resets and connection ids. A restarted process derives the same ones, so
-/// it recognizes its predecessor's connections and resets them at once.
+/// The keys for stateless resets and connection ids. A process that restarts with the same private key
+/// derives the same ones, so it recognizes its predecessor's connections and resets them at once.
 pub(crate) struct Keys {
     reset: [u8; 32],
     ids: u64,
@@ -128,12 +137,12 @@ pub(crate) fn prepare(
         .incoming_buffer_size_total(WAITING_BYTES_ALL);
     let mut link = ClientConfig::new(Arc::new(library(QuicClientConfig::try_from(link))?));
     link.transport_config(Arc::new(transport(idle, LINK_RTT)));
-    let mut check = ClientConfig::new(Arc::new(library(QuicClientConfig::try_from(check))?));
-    check.transport_config(Arc::new(transport(idle, CHECK_RTT)));
+    let check = ClientConfig::new(Arc::new(library(QuicClientConfig::try_from(check))?));
     Ok((
         Tls {
             link,
             check,
+            idle,
             server,
             name,
             credentials: material.credentials,

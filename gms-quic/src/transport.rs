@@ -32,6 +32,7 @@ use crate::connections;
 use crate::error::BindError;
 use crate::event_loop::{self, Startup};
 use crate::identity::Identity;
+use crate::incarnations;
 use crate::limits::{CHECK_BYTES_MAX, Limits};
 use crate::outbox::QueuedFrame;
 use crate::reload::{self, Certificates};
@@ -60,7 +61,7 @@ const DIAL_WAIT_SHARE: u32 = 50;
 /// sockets.
 #[derive(Debug)]
 pub struct QuicTransport {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     endpoint: Endpoint,
     certificates: Certificates,
     #[cfg(unix)]
@@ -393,6 +394,7 @@ impl Transport for QuicTransport {
 
     fn note_view(&self, view: &Arc<View>) {
         self.shared.rations.note_view(view);
+        incarnations::note_view(&self.shared, view);
     }
 
     fn send_from(&self, ip: Option<IpAddr>) {
