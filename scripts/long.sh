@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -344,6 +344,15 @@ joins() {
     release_files
     python_step 20m "joins: both transports" \
         deploy/tests/replicas.py "$target"/long/dist/gms-*-linux many_joins many_joins_over_quic
+}
+
+# Kills among distant hosts: with a lost SYN, without TCP, and around a renewal.
+kills() {
+    is_root || { not_here "kills: all" "needs root" && return; }
+    release_files
+    python_step 20m "kills: all" deploy/tests/kills.py "$target"/long/dist/gms-*-linux \
+        lost-syn-udp lost-syn-quic no-tcp renewal renewal-no-icmp renewed-restart
+    sed 's/^/     /' "$log"
 }
 
 # Clusters above 32 members, and overload.

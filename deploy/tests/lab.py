@@ -21,7 +21,7 @@ HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 RELEASES = [f"GMS_RELEASED_0_1_{it}" for it in (5, 6, 7, 8, 9)]
 # The only variables that reach a scenario. Others could change the members' settings.
-PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", *RELEASES)
+PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", "BESIDE", "KILLS", *RELEASES)
 Scenario = TypeVar("Scenario")
 
 
