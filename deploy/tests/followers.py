@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Runs the blocks of the README and of docs/guide/members.md on hosts in network namespaces.
+"""Runs blocks of the README and of the guides to members, replicas and cron on hosts in network namespaces.
 
-Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, promtool and jq.
+Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, promtool, curl and jq.
 """
 
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -68,41 +69,79 @@ def prometheus() -> None:
     until("the new tag", lambda: '["h1"]' in log(2))
 
 
-def readme() -> None:
-    """Host 1 gets every block for fixed voters after the build, in order, except that of host 4."""
+def first_steps(transport: str) -> None:
+    """Follows the README after its build: host 1 runs the local steps, and then four hosts form a cluster."""
     make_hosts(4, with_key=False)
-    steps = [it for it in blocks("README.md") if "cargo " not in it and "any:" not in it]
-    *local, member, fourth, cron = steps
-    assert start(1, "".join(local)).wait(DEADLINE) == 0
+    steps = [it for it in blocks("README.md") if "cargo " not in it and "target/debug" not in it]
+    *local, member, certificates = steps
+    choice = "export GMS_TRANSPORT=quic\n" if transport == "quic" else ""
+    assert start(1, choice + "".join(local)).wait(DEADLINE) == 0
+    serving = log(1).split("NAME")[1]
+    assert re.findall(r"^(m\d) +alive ", serving, re.MULTILINE) in (["m0", "m2"], ["m2", "m0"])
+    assert "its health check failed" in serving
+    assert "m1.ok: No such file" in serving
     assert re.search(r"^m2 +quiet ", log(1), re.MULTILINE)
-    sh("cp h1/gms.key h2; cp h1/gms.key h3; cp h1/gms.key h4")
-    for n in 1, 2, 3:
-        start(n, member.replace("&\n", "& echo $! >pid\n"))
+    assert "m2 was removed because its process had ended" in log(1)
+
+    if transport == "quic":
+        assert start(1, certificates.replace("h3;", "h3 h4;")).wait(DEADLINE) == 0
+        sh("for n in 1 2 3 4; do cp h1/certs/{ca.pem,h$n.pem,h$n.key} h$n; done")
+        flags = "--transport quic --tls-ca ca.pem --tls-cert $(hostname).pem --tls-key $(hostname).key"
+        member = member.replace("--key gms.key", flags)
+    else:
+        sh("cp h1/gms.key h2; cp h1/gms.key h3; cp h1/gms.key h4")
+    member = member.replace("&\n", "& echo $! >pid\n")
+
+    def start_backend(host: int) -> "subprocess.Popen[bytes]":
+        start(host, member)
+        return start(host, f"exec {sys.executable} -m http.server --bind 127.0.0.1 8080 &>service.log")
+
+    def serves(*hosts: int) -> bool:
+        found = sh("ip netns exec h1 gms members --serving --tag service=web 2>/dev/null || true")
+        return sorted(re.findall(r"^h(\d) ", found, re.MULTILINE)) == [str(n) for n in hosts]
+
+    services = {n: start_backend(n) for n in (1, 2, 3)}
     until("three lists", lambda: all("10.0.0.3:7790" in log(n) for n in (1, 2, 3)))
+    until("three backends", lambda: serves(1, 2, 3))
+    start_backend(4)
+    until("the fourth host's list", lambda: all(f"10.0.0.{n}:7790" in log(4) for n in (1, 2, 3, 4)))
+    services[2].kill()
+    until("the failed check", lambda: serves(1, 3, 4))
     before = len(log(1))
     sh("kill -9 $(cat h3/pid)")
     until(
         "a list without h3", lambda: "h2" in (last := log(1)[before:].split("NAME")[-1]) and "h3" not in last
     )
-    start(1, cron)
-    until("the job", lambda: start(2, "gms jobs | grep backup.*h1").wait() == 0)
+
+
+def readme() -> None:
+    first_steps("udp")
+
+
+def readme_over_quic() -> None:
+    first_steps("quic")
+
+
+def crontab() -> None:
+    make_hosts(3)
+    for n in 1, 2, 3:
+        start(n, block("printf", "docs/guide/cron.md"))
+    until("the job", lambda: start(2, "gms jobs | grep 'backup.* h[123] '").wait() == 0)
     assert start(2, "gms jobs run backup --wait").wait(DEADLINE) == 0
-    assert start(4, fourth).wait(DEADLINE) == 0
-    assert all(f"10.0.0.{n}:7790" in log(4) for n in (1, 2, 4))
 
 
 def replicas() -> None:
-    """Five hosts run the README's replicas, and then a majority of the first voters dies in turn."""
+    """Five hosts run the guide's replicas, and then a majority of the first voters dies in turn."""
     make_hosts(5)
     Path("hosts").write_text("".join(f"10.0.0.{n} web\n" for n in range(1, 6)))
     sh("mount --bind hosts /etc/hosts")
-    [member] = [it.strip() for it in blocks("README.md") if "any:" in it]
+    member = block("--members-only", "docs/guide/replicas.md")
     members = {n: start(n, f"exec {member}") for n in range(1, 6)}
     assert start(1, "gms wait --members 5 --ready").wait(DEADLINE) == 0
     for each in members.values():
         each.kill()
         each.wait()
-    # The README says how to run jobs too.
+    # The guide says how to run jobs too.
     member, bootstrap = member.replace("--members-only", ""), "gms bootstrap --lost none"
     members = {n: start(n, f"exec {member}") for n in range(1, 6)}
 
@@ -136,4 +175,4 @@ def main(usage: str, *checks: Callable[[], None]) -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, readme, replicas, prometheus)
+    main(__doc__, readme, readme_over_quic, crontab, replicas, prometheus)

@@ -12,8 +12,9 @@ from test_systemd import Systemd, commands_of_the_guide
 OTHER = "gms-test-other"
 
 
-def commands_of_the_readme() -> list[str]:
-    lines = (ROOT / "README.md").read_text().splitlines()
+def commands_of_the_first_crontab() -> list[str]:
+    guide = (ROOT / "docs/guide/cron.md").read_text()
+    lines = guide.split("## Try it on three hosts")[1].split("\n## ")[0].splitlines()
     return [it for it in lines if it.startswith(("gms keygen", "gms run --key", "printf", "gms cron"))]
 
 
@@ -54,11 +55,11 @@ class Files(Systemd):
         self.assertFalse(host.can("command -v cargo || command -v rustc"))
         return host
 
-    def test_the_demo_and_the_crontab_of_the_readme(self) -> None:
+    def test_the_demo_and_the_first_crontab(self) -> None:
         network = f"--network={self.network('--internal')}"
         hosts = first, *others = [self.host_with_the_program(network) for _ in range(3)]
         first.sh("gms demo")
-        keygen, member, crontab, cron = commands_of_the_readme()
+        keygen, member, crontab, cron = commands_of_the_first_crontab()
         first.sh(f"{keygen}\n{crontab}".replace("echo backing up", "/opt/backup.sh"))
         docker("cp", f"{first.id}:/root", self.folder / "home")
         for host in others:

@@ -124,9 +124,9 @@ fn a_hanging_run_times_out() {
 }
 
 #[test]
-fn the_readmes_backup_runs_each_time_once() {
+fn the_guides_backup_runs_each_time_once() {
     let line = |start: &str| {
-        let mut lines = include_str!("../../../../README.md").lines();
+        let mut lines = include_str!("../../../../docs/guide/cron.md").lines();
         lines.find(|line| line.starts_with(start)).expect(start)
     };
     let changed = |start: &str, old: &str, new: &str| {
