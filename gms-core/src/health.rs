@@ -46,6 +46,7 @@ mod clearing;
 mod crash_signals;
 pub(crate) mod early_warning;
 mod final_check;
+mod head_start;
 pub(crate) mod heartbeat;
 mod heartbeat_request;
 pub(crate) mod isolation;

@@ -60,6 +60,10 @@ faults! {
     ResetIsRefusal,
     /// fd-21: a port that refused a connection is not rechecked.
     OneLookIsEnough,
+    /// fd-43: a watcher's hint counts as its refused connection.
+    HintIsRefusal,
+    /// fd-43: with proof of death, there is no recheck.
+    OneEarlyRefusalSuffices,
     /// fd-22: a check fails at its timeout, however short the silence.
     VerdictBeforeR,
     /// fd-24: a second final check of one member replaces the one that runs.

@@ -26,6 +26,7 @@ mod observe;
 mod process;
 pub mod published;
 mod queue;
+mod refusals;
 mod replicas;
 pub mod report;
 pub mod run;

@@ -28,6 +28,7 @@ use crate::disks::Disks;
 use crate::jobs::Jobs;
 use crate::lineages::{Lineage, Lineages};
 use crate::process::{Process, seed_list};
+use crate::refusals::Refusals;
 use crate::replicas::Replicas;
 use crate::scenario::Scenario;
 
@@ -122,6 +123,7 @@ pub struct Truth {
     pub(crate) replicas: Option<Replicas>,
     pub(crate) lineages: Lineages,
     pub(crate) conditions: Conditions,
+    pub(crate) refusals: Refusals,
     pub(crate) disks: Disks,
     pub(crate) clients: Vec<Client>,
     pub(crate) jobs: Jobs,
@@ -153,6 +155,7 @@ impl Truth {
             replicas: None,
             lineages: Lineages::new(scenario.may_split()),
             conditions: Conditions::default(),
+            refusals: Refusals::default(),
             disks: Disks::default(),
             clients: Vec::new(),
             jobs: Jobs::default(),

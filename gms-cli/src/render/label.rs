@@ -16,6 +16,8 @@ pub(crate) fn label(line: &Line) -> String {
             format!("{name}({})", line.member)
         }
         "NotYet" => format!("NotYet({}, {} ms)", line.member, line.left_ms),
+        // No check has this id, which marks a watcher's hint (fd-43).
+        "VerifyReply" if line.check == "ffffffffffffffff" => format!("DeathHint({})", line.member),
         "VerifyReply" => format!("VerifyReply({}: {})", line.member, line.finding),
         // The report is sent twice: as a datagram for speed, and by stream for reliability.
         "SuspectMembers" if line.channel == "stream" => {

@@ -36,6 +36,7 @@ pub(crate) struct Line {
     pub(crate) check_addr: String,
     pub(crate) answers: String,
     pub(crate) request: String,
+    pub(crate) check: String,
     pub(crate) member: String,
     pub(crate) by: String,
     pub(crate) reason: String,

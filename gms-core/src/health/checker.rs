@@ -17,6 +17,7 @@ use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::final_check::FinalCheck;
+use crate::health::head_start;
 use crate::health::peers::{Peer, Peers};
 use crate::health::received_reports::SuspectReport;
 use crate::health::removal::revoke;
@@ -112,11 +113,8 @@ pub(super) fn start(
     rng: &mut Rng,
     out: &mut Outbox,
 ) {
-    let is_doubtful = |peer: &Peer| {
-        peer.is_suspect() || peer.suspect_reports.is_any_in_force() || peer.final_check.is_some()
-    };
     let mut barred: BTreeSet<MemberId> = found.iter().map(|(id, _)| *id).collect();
-    barred.extend(peers.those(is_doubtful));
+    barred.extend(peers.those(Peer::is_in_question));
     for (suspect, reason) in found {
         out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
         let reports = suspect_report::reports_about(facts, peers, suspect);
@@ -127,13 +125,25 @@ pub(super) fn start(
         for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
             check.replace_verifier(facts, suspect, &barred, rng, out);
         }
-        let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, reports, &barred, rng);
+        let mut check = if let Some(mut check) = head_start::take(facts, peers.of_mut(*suspect), out) {
+            check.adopt(facts, *reason, is_official, reports);
+            for verifier in &barred {
+                check.replace_verifier(facts, verifier, &barred, rng, out);
+            }
+            check
+        } else {
+            let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, reports, &barred, rng);
+            check.send_requests(facts, out);
+            if check.needs_no_grace(facts) {
+                check.overlap_recheck(facts);
+            }
+            Box::new(check)
+        };
         if facts.now < peers.of(suspect).unwatched_until {
             check.handle_watcher_died(facts);
         }
-        check.send_requests(facts, out);
         peers.continue_final_checks(check.due(facts));
-        peers.of_mut(*suspect).final_check = Some(Box::new(check));
+        peers.of_mut(*suspect).final_check = Some(check);
     }
 }
 
@@ -178,7 +188,7 @@ pub(super) fn handle_probe_done(
     let is_probed = |peer: &Peer| peer.final_check.as_ref().is_some_and(|check| check.is_probed_by(probe));
     let peer = peers.iter_mut().map(|(_, peer)| peer).find(|peer| is_probed(peer))?;
     let check = peer.final_check.as_mut()?;
-    let verdict = check.handle_probe_done(facts, outcome, out);
+    let verdict = check.handle_probe_done(facts, probe, outcome, out);
     let due = check.due(facts);
     let ended = verdict.and_then(|verdict| end(facts, peer, verdict, out));
     peers.continue_final_checks(due);
@@ -192,6 +202,7 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
     }
     let mut concluded = Vec::new();
     for (_, peer) in peers.iter_mut() {
+        head_start::handle_timeout(facts, peer, out);
         let Some(check) = &mut peer.final_check else { continue };
         match check.verdict(facts) {
             Some(verdict) => concluded.push((peer, verdict)),
@@ -199,8 +210,9 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
         }
     }
     let ended = concluded.into_iter().filter_map(|(peer, verdict)| end(facts, peer, verdict, out)).collect();
-    let running = peers.iter().filter_map(|(_, peer)| peer.final_check.as_ref());
-    peers.timers.final_checks = running.map(|check| check.due(facts)).min().unwrap_or(Timestamp::FAR_FUTURE);
+    let running = peers.iter().filter_map(|(_, peer)| Some(peer.final_check.as_ref()?.due(facts)));
+    let head_starts = peers.iter().filter_map(|(_, peer)| Some(peer.head_start.as_ref()?.due(facts)));
+    peers.timers.final_checks = running.chain(head_starts).min().unwrap_or(Timestamp::FAR_FUTURE);
     ended
 }
 

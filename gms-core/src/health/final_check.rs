@@ -6,12 +6,14 @@
 //!
 //! - `Alive` as soon as any path shows a sign of life.
 //! - `Gone` if another process responds at the address, or the suspect has joined another cluster.
-//!   Refused connections also count, after a grace period and a recheck ([`refusals`]).
+//!   Refused connections also count, after a grace period and a recheck ([`refusals`]). With
+//!   proof of death, the recheck runs beside the probe ([`overlap`]).
 //! - `Silent` if the check times out and the suspect has been silent for 1.25 member timeouts.
 //!
 //! The hard case is a stopped process: its kernel still accepts connections. So only a response
 //! counts as a sign of life. The response `Sick`, from a hung application, counts as silence.
 
+mod overlap;
 mod refusals;
 pub(super) mod verifiers;
 
@@ -33,6 +35,7 @@ use crate::member::MemberId;
 use crate::message::CheckId;
 use crate::time::Timestamp;
 
+use overlap::EarlyRecheck;
 use verifiers::Verifiers;
 
 /// Maximum number of user commands that wait for one verdict.
@@ -70,6 +73,7 @@ pub(super) struct FinalCheck {
     refused_at: Option<Timestamp>,
     verifiers: Verifiers,
     stage: Stage,
+    early_recheck: EarlyRecheck,
     /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
     /// Whether the suspect's watcher, its predecessor in the ring, died at about the time when this
@@ -102,6 +106,7 @@ impl FinalCheck {
             refused_at: None,
             verifiers: Verifiers::new(id, suspect, chosen),
             stage: Stage::Asking,
+            early_recheck: EarlyRecheck::Unwanted,
             is_unreachable: false,
             has_lost_watcher: false,
         };
@@ -109,6 +114,22 @@ impl FinalCheck {
             check.add(report);
         }
         check
+    }
+
+    /// Turns a [head start](super::head_start) into the check that `reports` or a user have asked for.
+    pub(super) fn adopt(
+        &mut self,
+        facts: &Facts,
+        reason: Reason,
+        is_official: bool,
+        reports: Vec<SuspectReport>,
+    ) {
+        self.request.reason = reason;
+        self.is_official = is_official;
+        for report in reports {
+            self.add(report);
+        }
+        self.consider_grace(facts);
     }
 
     pub(super) const fn id(&self) -> CheckId {
@@ -124,7 +145,7 @@ impl FinalCheck {
     }
 
     pub(super) fn is_probed_by(&self, probe: ProbeId) -> bool {
-        self.request.probe == Some(probe)
+        self.request.probe == Some(probe) || self.early_recheck == EarlyRecheck::Running(probe)
     }
 
     /// Adds a suspect report to the running check, which makes the check official.
@@ -231,12 +252,16 @@ impl FinalCheck {
     pub(super) fn handle_probe_done(
         &mut self,
         facts: &Facts,
+        probe: ProbeId,
         outcome: ProbeOutcome,
         out: &mut Outbox,
     ) -> Option<Verdict> {
+        if self.early_recheck == EarlyRecheck::Running(probe) {
+            return self.handle_early_recheck_done(facts, outcome);
+        }
         self.request.probe = None;
         planted!(ResetIsRefusal => if outcome == ProbeOutcome::Reset {
-            return self.handle_probe_done(facts, ProbeOutcome::Refused, out);
+            return self.handle_probe_done(facts, probe, ProbeOutcome::Refused, out);
         });
         planted!(AcceptedIsAlive => if outcome == ProbeOutcome::TimedOut { return Some(Verdict::Alive); });
         planted!(JoinersLive => if outcome == ProbeOutcome::Joining { return Some(Verdict::Alive); });
@@ -262,9 +287,7 @@ impl FinalCheck {
                 None
             }
             ProbeOutcome::Refused => {
-                self.outcome = Some(outcome);
-                self.refused_at = Some(facts.now);
-                self.consider_grace(facts);
+                self.handle_refusal(facts);
                 None
             }
             // Its process lives, whatever was refused before.
@@ -298,6 +321,7 @@ impl FinalCheck {
 
     /// Handles a probe that was not refused but brought no sign of life.
     fn handle_no_response(&mut self, facts: &Facts, outcome: ProbeOutcome, out: &mut Outbox) {
+        self.early_recheck.cancel(out);
         if self.is_rechecking() {
             // The port no longer refuses connections, so the earlier refusals prove nothing.
             self.outcome = None;
@@ -312,10 +336,13 @@ impl FinalCheck {
         }
     }
 
-    /// Returns `Silent` once the deadline has passed.
+    /// Returns `Gone` if the recheck has run early, or else `Silent` once the deadline has passed.
     //= docs/protocol.md#fd-22
     pub(super) fn verdict(&self, facts: &Facts) -> Option<Verdict> {
         planted!(OneLookIsEnough => if facts.now >= self.recheck_at() { return Some(Verdict::Gone); });
+        if self.is_rechecked_early(facts) {
+            return Some(Verdict::Gone);
+        }
         (facts.now >= self.silent_at(facts)).then_some(Verdict::Silent)
     }
 
@@ -332,7 +359,7 @@ impl FinalCheck {
     }
 
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        self.silent_at(facts).min(self.request.next_at).min(self.recheck_at())
+        self.silent_at(facts).min(self.request.next_at).min(self.recheck_at()).min(self.early_recheck.due())
     }
 
     const fn recheck_at(&self) -> Timestamp {
@@ -343,6 +370,9 @@ impl FinalCheck {
         if facts.now >= self.recheck_at() {
             self.recheck(facts, out);
         }
+        if facts.now >= self.early_recheck.due() {
+            self.start_early_recheck(facts, out);
+        }
         if facts.now >= self.request.next_at {
             self.send_requests(facts, out);
         }
@@ -352,6 +382,10 @@ impl FinalCheck {
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
         self.request.move_by(pause);
+        // What it found is as old as the pause.
+        if self.early_recheck == EarlyRecheck::Refused {
+            self.early_recheck = EarlyRecheck::Unwanted;
+        }
         if let Stage::Grace { ends } = &mut self.stage {
             *ends = *ends + pause;
         }
@@ -360,6 +394,7 @@ impl FinalCheck {
     /// Ends the check without a verdict. Returns the commands that wait for it.
     pub(super) fn abandon(mut self, out: &mut Outbox) -> Vec<CommandToken> {
         self.request.disconnect(out);
+        self.early_recheck.cancel(out);
         self.tokens
     }
 

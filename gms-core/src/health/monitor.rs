@@ -33,7 +33,7 @@ use crate::health::peers::{Peer, Peers, Timers};
 use crate::health::suspect_report::Suspicions;
 use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::health::verification::Verifications;
-use crate::health::{checker, removal, ring, suspect_report};
+use crate::health::{checker, head_start, removal, ring, suspect_report};
 use crate::io::outbox::Outbox;
 use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
@@ -94,6 +94,7 @@ impl Health {
         if let Some(ended) = checker::handle_contact(facts, &mut self.peers, &contact, out) {
             self.conclude(facts, ended, contact.from, out);
         }
+        head_start::handle_contact(&mut self.peers, &contact, out);
         self.verifications.handle_contact(&contact, out);
         // A replay, or a message from an isolated or hung sender, does not end the silence.
         if !contact.counts {
@@ -219,6 +220,7 @@ impl Health {
         out: &mut Outbox,
     ) {
         let reply = (from, check);
+        head_start::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
         let ended = checker::handle_verify_reply(facts, &mut self.peers, reply, &suspect, finding, out);
         if let Some(ended) = ended {
             self.conclude(facts, ended, facts.me.id, out);
@@ -234,7 +236,8 @@ impl Health {
         out: &mut Outbox,
     ) -> bool {
         let Some(ended) = checker::handle_probe_done(facts, &mut self.peers, probe, outcome, out) else {
-            return self.verifications.handle_probe_done(facts, probe, outcome, out)
+            return head_start::handle_probe_done(facts, &mut self.peers, probe, outcome, out)
+                || self.verifications.handle_probe_done(facts, probe, outcome, out)
                 || self.handle_crash_probe_done(facts, probe, outcome, out);
         };
         if let Some(ended) = ended {
@@ -275,10 +278,13 @@ impl Health {
         self.verifications.handle_view_installed(facts, out);
         self.crash_signals.handle_view_installed(facts, out);
         checker::handle_view_installed(facts, &mut self.peers);
-        let checks = dropped.into_iter().filter_map(|peer| peer.final_check);
-        let tokens: Vec<_> = checks.flat_map(|check| check.abandon(out)).collect();
-        for token in tokens {
-            out.command_done(token, CommandResult::NoSuchMember);
+        for peer in dropped {
+            if let Some(head_start) = peer.head_start {
+                head_start.abandon(out);
+            }
+            for token in peer.final_check.map(|check| check.abandon(out)).unwrap_or_default() {
+                out.command_done(token, CommandResult::NoSuchMember);
+            }
         }
         self.sweep(facts, out);
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::evidence::Reason;
 use crate::health::final_check::FinalCheck;
+use crate::health::head_start::HeadStart;
 use crate::health::heartbeat_request::HeartbeatRequest;
 use crate::health::received_reports::ReceivedReports;
 use crate::health::verdict::VerdictInForce;
@@ -33,6 +34,8 @@ pub(super) struct Peer {
     pub(super) clearing: Option<Clearing>,
     /// The final check of it that runs here.
     pub(super) final_check: Option<Box<FinalCheck>>,
+    /// A final check that runs here in advance, after its watcher's hint.
+    pub(super) head_start: Option<HeadStart>,
     /// Our verdict that it should be removed.
     pub(super) verdict: Option<VerdictInForce>,
     /// Whether the link to it has high packet loss.
@@ -63,6 +66,7 @@ impl Peer {
             is_announced: false,
             clearing: None,
             final_check: None,
+            head_start: None,
             verdict: None,
             is_link_degraded: false,
             probe_retry: None,
@@ -79,9 +83,15 @@ impl Peer {
         self.suspicion.is_some() || self.verdict.is_some()
     }
 
+    /// Whether any member suspects it, or we check it. It then can't verify another suspect.
+    pub(super) fn is_in_question(&self) -> bool {
+        let is_checked = self.final_check.is_some() || self.head_start.is_some();
+        self.is_suspect() || self.suspect_reports.is_any_in_force() || is_checked
+    }
+
     /// Whether the record can be dropped.
     fn is_blank(&self, now: Timestamp) -> bool {
-        let is_checked = self.check.is_some() || self.final_check.is_some() || self.probe_retry.is_some();
+        let is_checked = self.check.is_some() || self.probe_retry.is_some();
         let is_remembered = self.clearing.is_some() || !self.suspect_reports.is_empty();
         let is_reported = self.is_announced || self.is_link_degraded;
         let waits = [
@@ -91,7 +101,7 @@ impl Peer {
             self.next_name_check_at,
             self.unwatched_until,
         ];
-        !(self.is_suspect() || is_checked || is_remembered || is_reported)
+        !(self.is_in_question() || is_checked || is_remembered || is_reported)
             && waits.into_iter().all(|from| from <= now)
     }
 

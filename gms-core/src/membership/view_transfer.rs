@@ -26,6 +26,8 @@ use super::history::History;
 const OUTSIDERS_MAX: usize = 64;
 /// Half of the time after which transports close an idle connection.
 const KEEP_OPEN_EVERY: Duration = Duration::from_secs(30);
+/// From this round trip on, a connection's delay outweighs the work of an extra frame.
+const DISTANT: Duration = Duration::from_millis(2);
 /// The most joiners per view that are referred to one non-voter, since over QUIC each costs it a
 /// handshake. Further joiners go to the voters, which they have already contacted.
 const JOINERS_PER_GIVER: usize = 4;
@@ -39,7 +41,7 @@ pub(crate) struct ViewTransfer {
     /// The recent recipients of `NotAMember`, with the send times.
     outsiders: VecDeque<(SocketAddr, Timestamp)>,
     /// When this member last sent a frame to all others.
-    broadcast_at: Timestamp,
+    broadcast_at: Option<Timestamp>,
 }
 
 impl ViewTransfer {
@@ -145,12 +147,31 @@ impl ViewTransfer {
     pub(crate) fn keep_connections(&mut self, facts: &Facts, out: &mut Outbox) {
         if reach::is_large(&facts.view)
             && facts.is_coordinator()
-            && facts.now >= self.broadcast_at + KEEP_OPEN_EVERY
+            && facts.now >= self.broadcast_at.unwrap_or_default() + KEEP_OPEN_EVERY
         {
-            self.broadcast_at = facts.now;
-            for member in facts.others() {
-                out.frame(member.id, FrameBody::Installed { view: facts.view.id() });
-            }
+            self.greet_all(facts, facts.others(), out);
+        }
+    }
+
+    /// Connects to the distant members, since this one is about to propose a removal.
+    ///
+    /// A successor has no connections yet, and a coordinator's are closed after a quiet minute.
+    //= docs/protocol.md#fd-43
+    pub(crate) fn open_connections(&mut self, facts: &Facts, out: &mut Outbox) {
+        if self.broadcast_at.is_some_and(|at| facts.now < at + KEEP_OPEN_EVERY) {
+            return;
+        }
+        let is_distant = |member: &&Member| {
+            facts.contacts.get(&member.id).and_then(|it| it.link().rtt()).is_some_and(|rtt| rtt >= DISTANT)
+        };
+        self.greet_all(facts, facts.others().filter(is_distant), out);
+    }
+
+    /// Sends `members` a frame that asks for nothing.
+    fn greet_all<'a>(&mut self, facts: &Facts, members: impl Iterator<Item = &'a Member>, out: &mut Outbox) {
+        self.broadcast_at = Some(facts.now);
+        for member in members {
+            out.frame(member.id, FrameBody::Installed { view: facts.view.id() });
         }
     }
 
@@ -164,7 +185,7 @@ impl ViewTransfer {
         is_suspect: &dyn Fn(&MemberId) -> bool,
         out: &mut Outbox,
     ) {
-        self.broadcast_at = facts.now;
+        self.broadcast_at = Some(facts.now);
         let is_in_next = next.contains(&facts.me.id);
         // A member of the last view may still be fetching it, and would leave the joiner without an answer.
         let has_a_view = |id: &MemberId| facts.has_shown_any_view(id) && old.contains(id);

@@ -157,7 +157,8 @@ pub enum DatagramBody {
     /// The result of a `VerifyRequest`. It has no response.
     ///
     /// No check has id 0, so that id marks a different message: a report to the voters that
-    /// `suspect` can't work on the jobs and locks that it owns.
+    /// `suspect` can't work on the jobs and locks that it owns. The largest id marks a hint that the
+    /// sender has proof of `suspect`'s death.
     VerifyReply {
         /// The final check.
         check: CheckId,

@@ -18,6 +18,8 @@ use super::ids::{AccusationId, CheckId, RequestId};
 
 /// No check has this id, so an older build ignores the reply.
 const UNSOLICITED: CheckId = CheckId(0);
+/// Nor has any check this one, since ids are random.
+const DEATH_HINT: CheckId = CheckId(u64::MAX);
 
 /// What a datagram between members means. [`DatagramBody`] documents the variants that it shares.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,6 +31,7 @@ pub(crate) enum MemberDatagram<'a> {
     VerifyRequest { check: CheckId, suspect: MemberId },
     VerifyReply { check: CheckId, suspect: MemberId, finding: Finding },
     AbsenceReport { owner: MemberId },
+    DeathHint { member: MemberId },
     NotAMember { view: ViewId },
     Discovery,
 }
@@ -50,6 +53,11 @@ impl DatagramBody {
         Self::VerifyReply { check: UNSOLICITED, suspect: owner, finding: Finding::Silent }
     }
 
+    /// Builds a watcher's hint that it has proof of `member`'s death. Its finding is no refusal.
+    pub(crate) const fn death_hint(member: MemberId) -> Self {
+        Self::VerifyReply { check: DEATH_HINT, suspect: member, finding: Finding::Silent }
+    }
+
     pub(crate) fn meaning(&self) -> MemberDatagram<'_> {
         match *self {
             Self::Heartbeat { answers } => MemberDatagram::Heartbeat(answers),
@@ -64,6 +72,8 @@ impl DatagramBody {
             Self::VerifyReply { check, suspect, finding } => {
                 if check == UNSOLICITED && finding == Finding::Silent {
                     MemberDatagram::AbsenceReport { owner: suspect }
+                } else if check == DEATH_HINT {
+                    MemberDatagram::DeathHint { member: suspect }
                 } else {
                     MemberDatagram::VerifyReply { check, suspect, finding }
                 }

@@ -212,7 +212,9 @@ impl InView {
                 {
                     self.channels.doubt_streams(&self.facts, member, out);
                 }
-                self.health.handle_watch_ended(&self.facts, watch, report, out);
+                if self.health.handle_watch_ended(&self.facts, watch, report, out) {
+                    self.views.open_connections(&self.facts, out);
+                }
             }
             Input::Unreachable { to } => {
                 self.seeds.note_rejection(self.facts.now, canonical(to));

@@ -3,12 +3,13 @@
 //! One broken link must not get a member removed. So the member that checks a suspect asks others,
 //! the *verifiers*, to probe it too, as in SWIM. It may conclude `Verdict::Silent` only after 1.25
 //! member timeouts of silence, and only if no verifier has reported the suspect alive (fd-20 and
-//! fd-22 in `docs/protocol.md`).
+//! fd-22 in `docs/protocol.md`). If it concludes `Verdict::Gone` from a closed port, it must have been
+//! refused twice, and another member once (fd-21 and fd-43).
 
 use std::collections::BTreeMap;
 
 use gms_core::event::Subject;
-use gms_core::evidence::{Evidence, Finding, Verdict};
+use gms_core::evidence::{Evidence, Finding, ProbeOutcome, Reason, Verdict};
 use gms_core::protocol::message::{CheckId, DatagramBody};
 use gms_core::trace::StepKind;
 use gms_core::{Event, MemberId};
@@ -35,6 +36,9 @@ impl VerdictsFollow {
     ) -> Result<(), String> {
         let process = &look.processes[by];
         let (me, name) = (&process.member().name, &member.name);
+        if evidence.verdict == Verdict::Gone && evidence.probe == Some(ProbeOutcome::Refused) {
+            return judge_refusals(look, by, member, evidence);
+        }
         if evidence.verdict != Verdict::Silent {
             return Ok(());
         }
@@ -47,6 +51,24 @@ impl VerdictsFollow {
             _ => Ok(()),
         }
     }
+}
+
+/// Counts the refusals that really arrived, whatever the evidence says.
+fn judge_refusals(look: Look<'_>, by: usize, member: &Subject, evidence: &Evidence) -> Result<(), String> {
+    let checker = &look.processes[by];
+    let Some(view) = checker.node().view_in_place() else { return Ok(()) };
+    let Some(suspect) = view.member(&member.id) else { return Ok(()) };
+    let address = suspect.endpoint.check_addr;
+    let wrong = |why| Err(format!("{} takes {} for gone, {why}", checker.member().name, member.name));
+    if look.truth.refusals.count(address, by) < 2 {
+        return wrong("without a recheck");
+    }
+    // A joiner at the suspect's address shows as much as a refusal.
+    let is_replaced = evidence.accusations.iter().any(|it| it.reason == Reason::Replaced);
+    if view.len() > 2 && !is_replaced && !look.truth.refusals.has_reached_another(address, by) {
+        return wrong("which has refused nobody else");
+    }
+    Ok(())
 }
 
 impl Observer for VerdictsFollow {

@@ -4,7 +4,8 @@
 //! the same connection. A *probe* opens a new connection to ask whether a member is alive. Its
 //! receiver sees it as a *check*, and also answers through a handle.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use gms_core::Timestamp;
 use gms_core::protocol::input::{CheckHandle, ReplyHandle};
@@ -20,7 +21,7 @@ pub(crate) struct Streams {
     replies: BTreeMap<u64, usize>,
     checks: BTreeMap<u64, (usize, ProbeId)>,
     ordered: BTreeMap<(usize, usize), Timestamp>,
-    probes: BTreeSet<(usize, ProbeId)>,
+    probes: BTreeMap<(usize, ProbeId), SocketAddr>,
 }
 
 impl Streams {
@@ -55,12 +56,12 @@ impl Streams {
     }
 
     /// Remembers that a process waits for a probe's result.
-    pub(crate) fn open_probe(&mut self, asker: usize, probe: ProbeId) {
-        self.probes.insert((asker, probe));
+    pub(crate) fn open_probe(&mut self, asker: usize, probe: ProbeId, to: SocketAddr) {
+        self.probes.insert((asker, probe), to);
     }
 
-    /// Closes a probe, and returns whether it was still open. Only its first result counts.
-    pub(crate) fn close_probe(&mut self, asker: usize, probe: ProbeId) -> bool {
+    /// Closes a probe, and returns its address if it was still open. Only its first result counts.
+    pub(crate) fn close_probe(&mut self, asker: usize, probe: ProbeId) -> Option<SocketAddr> {
         self.probes.remove(&(asker, probe))
     }
 
@@ -81,7 +82,7 @@ impl Streams {
     pub(crate) fn forget(&mut self, process: usize) {
         self.replies.retain(|_, sender| *sender != process);
         self.checks.retain(|_, (asker, _)| *asker != process);
-        self.probes.retain(|(asker, _)| *asker != process);
+        self.probes.retain(|(asker, _), _| *asker != process);
         self.ordered.retain(|(from, to), _| *from != process && *to != process);
     }
 }

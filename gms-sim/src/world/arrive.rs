@@ -189,8 +189,16 @@ impl World {
             Arrival::WatchEnded { watch, report } => return self.read_watch_end(index, watch, report),
             Arrival::Result(input) => {
                 match *input {
-                    Input::ProbeDone { probe, .. } if !self.streams.close_probe(index, probe) => return,
-                    Input::Unreachable { to } => self.show(index, &StepKind::Unreachable { to }),
+                    Input::ProbeDone { probe, outcome } => {
+                        let Some(to) = self.streams.close_probe(index, probe) else { return };
+                        if matches!(outcome, ProbeOutcome::Refused | ProbeOutcome::Other(_)) {
+                            self.truth.refusals.note(to, index);
+                        }
+                    }
+                    Input::Unreachable { to } => {
+                        self.truth.refusals.note(to, index);
+                        self.show(index, &StepKind::Unreachable { to });
+                    }
                     _ => {}
                 }
                 *input

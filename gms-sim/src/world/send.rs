@@ -179,7 +179,7 @@ impl World {
         let host = self.processes[from].host;
         let end = self.now + deadline;
         let done = |outcome| Input::ProbeDone { probe, outcome };
-        self.streams.open_probe(from, probe);
+        self.streams.open_probe(from, probe, target.address);
         let Some((to, port)) = host_of(target.address) else {
             return self.push_result(self.now, from, done(ProbeOutcome::Unreachable));
         };

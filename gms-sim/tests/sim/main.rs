@@ -31,6 +31,7 @@ mod mixed;
 mod network;
 mod operator;
 mod outages;
+mod overlap;
 mod planted;
 mod prompt;
 mod published;

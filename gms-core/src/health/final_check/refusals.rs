@@ -25,8 +25,21 @@ impl FinalCheck {
     //= docs/protocol.md#fd-21
     pub(super) fn recheck(&mut self, facts: &Facts, out: &mut Outbox) {
         self.request.disconnect(out);
+        if self.needs_no_grace(facts) {
+            self.request.probe = self.early_recheck.take_probe();
+        } else {
+            // It began before the grace period was over.
+            self.early_recheck.cancel(out);
+        }
         self.request.connect(facts, self.request.step, out);
         self.stage = Stage::Rechecking;
+    }
+
+    /// Records that our connection was refused.
+    pub(super) fn handle_refusal(&mut self, facts: &Facts) {
+        self.outcome = Some(ProbeOutcome::Refused);
+        self.refused_at = Some(facts.now);
+        self.consider_grace(facts);
     }
 
     /// Returns until when this check is likely to end as `Gone`. Other removals wait that long, so
@@ -41,15 +54,19 @@ impl FinalCheck {
         Some((starts + self.grace(facts) + PROOF_MAX).min(self.request.ends))
     }
 
-    fn grace(&self, facts: &Facts) -> Duration {
+    pub(in crate::health) fn grace(&self, facts: &Facts) -> Duration {
         let timing = facts.timing();
-        let rtt = facts.contacts.get(&self.request.target).and_then(|r| r.link().rtt()).unwrap_or_default();
-        timing.refused_grace.max(rtt * 4).min(timing.check_timeout)
+        timing.refused_grace.max(self.round_trip(facts) * 4).min(timing.check_timeout)
+    }
+
+    /// Returns the round trip to the suspect, or zero if it is unknown.
+    pub(super) fn round_trip(&self, facts: &Facts) -> Duration {
+        facts.contacts.get(&self.request.target).and_then(|r| r.link().rtt()).unwrap_or_default()
     }
 
     /// Whether there is evidence of death beyond refused connections.
     //= docs/protocol.md#fd-21
-    pub(super) fn needs_no_grace(&self, facts: &Facts) -> bool {
+    pub(in crate::health) fn needs_no_grace(&self, facts: &Facts) -> bool {
         let is_proved = facts.view.has(Feature::ProofOfDeath)
             && self.suspect_reports.iter().any(|a| a.reason == Reason::Disconnected);
         // `Disconnected` is the watcher's proof, but a member that dies with its watcher leaves

@@ -8,7 +8,7 @@
 //! A watch connection that the peer's kernel closes can also be *proof of death*, reported as
 //! `Reason::Disconnected`. It lets the peer's jobs and locks fail over without a wait. The proof
 //! may arrive after the first report. So the watcher keeps the connection to a suspect open, and
-//! reports again when it has the proof.
+//! reports again when it has the proof. If the proof comes first, it gives the checker a [`head_start`].
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,13 +17,14 @@ use crate::config::{AUTO_RECIPIENTS_VIEW_MAX, CrashDetection};
 use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::health::verdict::PROOF_MAX;
-use crate::health::{checker, crash_signals, ring};
+use crate::health::{checker, crash_signals, head_start, ring};
 use crate::io::outbox::Outbox;
 use crate::io::{ProbeId, WatchId};
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
 use crate::model::proof::{NoProof, WatchReport};
 use crate::time::Timestamp;
+use crate::view::reach;
 use crate::wire::Feature;
 
 use super::Health;
@@ -32,21 +33,59 @@ use super::Health;
 const RESPONSE_WAIT_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
-    /// Handles a watch connection that ended, or could not be opened.
+    /// Handles a watch connection that ended, or could not be opened. Returns whether a head start began here.
     pub(crate) fn handle_watch_ended(
         &mut self,
         facts: &Facts,
         watch: WatchId,
         report: WatchReport,
         out: &mut Outbox,
-    ) {
-        let Some(member) = self.crash_signals.handle_watch_ended(facts, watch, report) else { return };
+    ) -> bool {
+        let Some(member) = self.crash_signals.handle_watch_ended(facts, watch, report) else { return false };
         // Go on even if others have reported the member: only its watcher can have proof.
         if self.may_suspect(facts, &member) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
-        } else if self.may_prove(facts, &member) {
+            return self.may_prove(facts, &member) && self.give_hint(facts, member, out);
+        }
+        if self.may_prove(facts, &member) {
             self.raise(facts, &[member], Reason::Disconnected, None, out);
         }
+        false
+    }
+
+    /// Tells the voter that will check `member` of our proof. Returns whether a head start began here.
+    //= docs/protocol.md#fd-43
+    fn give_hint(&mut self, facts: &Facts, member: MemberId, out: &mut Outbox) -> bool {
+        // In a large view, the removal waits longer for further deaths than a head start would save.
+        if reach::is_large(&facts.view) {
+            return false;
+        }
+        let mut voters = facts.view.voters().map(|voter| voter.id);
+        let Some(checker) = voters.find(|id| *id != member && !self.is_suspect(id)) else { return false };
+        if facts.is_me(&checker) {
+            return self.handle_death_hint(facts, checker, member, out);
+        }
+        out.datagram(checker, DatagramBody::death_hint(member));
+        false
+    }
+
+    /// Begins a head start, since `watcher` has proof against `member`. Returns whether it did.
+    //= docs/protocol.md#fd-43
+    pub(crate) fn handle_death_hint(
+        &mut self,
+        facts: &Facts,
+        watcher: MemberId,
+        member: MemberId,
+        out: &mut Outbox,
+    ) -> bool {
+        let may_check = is_fast(facts) && facts.view.is_voter(&facts.me.id);
+        let is_new = member != watcher && !self.peers.of(&member).is_in_question();
+        if !may_check || !is_new || !self.may_suspect(facts, &member) {
+            return false;
+        }
+        head_start::begin(facts, &mut self.peers, member, watcher, &mut self.rng, out);
+        self.ping_all(facts, out);
+        true
     }
 
     /// Returns the member that must respond to the handshake of `watch`, if it has a handshake.
@@ -138,7 +177,10 @@ impl Health {
         }
         self.pinged_all_at = Some(facts.now);
         let request = RequestId(self.rng.u64(..));
-        for target in facts.others().map(|m| m.id).filter(|id| !self.is_suspect(id)) {
+        for target in facts.others().map(|m| m.id) {
+            if self.is_suspect(&target) || self.peers.of(&target).head_start.is_some() {
+                continue;
+            }
             // Responses let the removal go ahead without waiting for further deaths. In a large
             // view, reading them all would take longer than that wait, so request none.
             let wants_response =

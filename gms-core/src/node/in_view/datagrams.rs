@@ -152,6 +152,11 @@ impl InView {
                     self.roles.absences.handle_report(&self.facts, from, owner, None);
                 }
             }
+            MemberDatagram::DeathHint { member } => {
+                if self.health.handle_death_hint(&self.facts, from, member, out) {
+                    self.views.open_connections(&self.facts, out);
+                }
+            }
             MemberDatagram::VerifyReply { check, suspect, finding } => {
                 self.health.handle_verify_reply(&self.facts, from, check, suspect, finding, out);
             }

@@ -18,6 +18,7 @@ use super::scripts::*;
 use crate::files::load;
 use crate::hosts::*;
 use crate::jobs::*;
+use crate::overlap::{a_kill_without_icmp, only_the_checker_is_near};
 use crate::stopwatch::timed;
 
 /// An expectation beyond the invariants: its name, and a function that returns `true` if it is
@@ -150,6 +151,8 @@ pub(crate) static CASES: &[Case] = &[
     case(&[IsolatedAccuses], of!(stays_behind_with_friends), 8, JUDGE),
     case(&[AliveIsIgnored], of!(cleared_before_it_died), 8, FOLLOWS),
     case(&[OneRefusalIsProof], of!(one_is_refused), 8, EVIDENCE),
+    case(&[HintIsRefusal], of!(only_the_checker_is_near), 2, "which has refused nobody else"),
+    case(&[OneEarlyRefusalSuffices], of!(a_kill_without_icmp), 2, "without a recheck"),
     case(&[ResetIsRefusal], of!(silent_and_broken), 8, "who is taken for gone is gone"),
     case(&[VerdictBeforeR], of!(lost_after_another), 8, FOLLOWS),
     case(&[ChecksReplaceEachOther], of!(leavers_kept_it_connected), 8, ONE_CHECK),

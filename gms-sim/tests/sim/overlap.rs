@@ -1,0 +1,119 @@
+//! Tests the checker's head start after a watcher's hint, on a slow network where round trips count.
+//!
+//! A hint must speed a true death up, and must cost a living member nothing. A transparent proxy
+//! that dies gives false proof, so these tests use one to lie.
+
+use gms_core::Event;
+
+use crate::*;
+
+const ROUND_TRIP: Duration = millis(80);
+
+fn distant(seed: u64, members: usize, faults: Vec<Step>) -> Scenario {
+    Scenario { seed, network: delayed(ROUND_TRIP / 2), ..scenario(members, 15, faults) }
+}
+
+/// A cluster whose members know their round trips. With `proxied`, that host is behind a transparent proxy.
+fn settled(seed: u64, members: usize, proxied: Option<usize>) -> World {
+    let faults = proxied.map(|host| at(0, Fault::Proxy { host, transparent: true }));
+    let mut world = cluster::begin(distant(seed, members, Vec::from_iter(faults)));
+    if let Some(host) = proxied {
+        // The watch connection must be one that began through the proxy.
+        world.pass(seconds(1));
+        world.inflict(Fault::Forget { host });
+    }
+    world.pass(millis(8_000 + seed * 130));
+    cluster::clear_log();
+    world
+}
+
+/// m3 dies. The hint and the coordinator's own probes are quick, but m3 is far from all others.
+pub(crate) fn only_the_checker_is_near(seed: u64) -> Scenario {
+    let far = |from| at(7, Fault::Link { from, to: 3, link: delayed(ROUND_TRIP * 8) });
+    let mut faults = Vec::from([1, 2, 4].map(far));
+    // The coordinator's own ICMP error then starts the check, long before the watcher reports.
+    faults.push(at(7, Fault::Crash { host: 3 }));
+    distant(seed, 5, faults)
+}
+
+/// m3 dies, and the coordinator's datagrams don't reach its host.
+pub(crate) fn a_kill_without_icmp(seed: u64) -> Scenario {
+    let link = Link { mtu: Some(20), ..delayed(ROUND_TRIP / 2) };
+    distant(seed, 5, vec![at(7, Fault::Link { from: 0, to: 3, link }), at(7, Fault::Crash { host: 3 })])
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn all_know_of_a_kill_within_four_round_trips_and_a_half() {
+    for host in sample(0..10) {
+        let mut world = settled(host as u64, 10, None);
+        let survivors = (0..10).filter(move |it| *it != host);
+        world.inflict(Fault::Crash { host });
+        // The coordinator's successor needs promises first.
+        let round_trips = if host == 0 { 5.5 } else { 4.5 };
+        world.wait(ROUND_TRIP.mul_f64(round_trips), |world| world.see(survivors.clone(), 9));
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn the_checker_tells_each_step_once_and_in_order() {
+    for host in 1..5 {
+        let mut world = settled(host as u64, 5, None);
+        world.inflict(Fault::Crash { host });
+        world.pass(seconds(2));
+        let step = |event: &Event| match event {
+            Event::MemberSuspected { .. } => Some("suspected"),
+            Event::FinalCheckStarted { .. } => Some("started"),
+            Event::FinalCheckPassed { .. } => Some("passed"),
+            Event::FinalCheckFailed { .. } => Some("failed"),
+            _ => None,
+        };
+        let mut steps = Vec::from_iter(cluster::events(0).iter().filter_map(step));
+        assert_eq!(steps[0], "suspected", "m{host}");
+        // Each member that gets an ICMP error may report too.
+        steps.retain(|it| *it != "suspected");
+        assert_eq!(steps, ["started", "failed"], "m{host}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn a_false_hint_tells_the_application_nothing() {
+    for host in 0..5 {
+        let mut world = settled(host as u64, 5, Some(host));
+        world.inflict(Fault::KillProxy { host });
+        world.inflict(Fault::Heal);
+        world.pass(seconds(5));
+        assert_eq!(cluster::all_told("MemberSuspected") + cluster::all_told("FinalCheckStarted"), 0);
+        assert!(world.is_whole(5));
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn a_member_that_answers_datagrams_survives_false_proof_and_a_firewall() {
+    for (host, seed) in sample(pairs(0..5, 0..4)) {
+        let mut world = settled(seed, 5, Some(host));
+        let before = world.id(host);
+        world.inflict(Fault::KillProxy { host });
+        world.inflict(Fault::Heal);
+        world.inflict(Fault::Streams { host, mode: StreamMode::Refuse });
+        world.pass(seconds(5));
+        assert!(cluster::all_told("MemberSuspected") > 0, "m{host}, seed {seed}: the watcher is misled");
+        assert!(world.is_whole(5), "m{host}, seed {seed}");
+        assert_eq!(world.id(host), before);
+    }
+}
+
+#[test]
+fn a_restart_on_the_same_port_at_any_step_of_the_check_rejoins() {
+    for (host, eighths) in sample(pairs(0..5, 0..24)) {
+        let mut world = settled(eighths.into(), 5, None);
+        let before = world.id(host);
+        world.inflict(Fault::Crash { host });
+        world.pass(ROUND_TRIP * eighths / 8);
+        world.inflict(restart(host));
+        world.wait(seconds(10), |world| world.is_whole(5) && !world.view(host).contains(&before));
+    }
+}
