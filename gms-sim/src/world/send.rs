@@ -151,8 +151,13 @@ impl World {
         self.net.host_mut(to_host);
         let deadline = parcel.give_up_at.since(self.now);
         let transit = self.net.stream_transit(from_host, to_host, deadline);
-        let works = self.net.passes_both_ways(from_host, to_host);
-        let Some(transit) = transit.filter(|_| works) else { return self.try_later(parcel) };
+        if !self.net.passes_both_ways(from_host, to_host) {
+            return self.try_later(parcel);
+        }
+        let Some(transit) = transit else {
+            // All retransmissions that fit before the deadline are lost.
+            return self.fail_frame(parcel.give_up_at, parcel.from, parcel.token, SendFailure::TimedOut);
+        };
         let key = match parcel.to {
             Route::Listener(host, port) => self.listener(host, port),
             Route::Process(index) => Some(index),
