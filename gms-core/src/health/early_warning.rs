@@ -116,6 +116,7 @@ impl EarlyWarning {
     /// Forgets the peers that were removed, or that we no longer hear.
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
         self.own.handle_view_installed(facts);
+        self.link_tests.handle_view_installed(facts);
         self.review(facts, out);
     }
 
@@ -233,8 +234,11 @@ pub(crate) fn respond(to: MemberId, out: &mut Outbox) {
 }
 
 fn request(target: MemberId, out: &mut Outbox) {
-    let (request, reason) = (RequestId::EARLY_WARNING, Reason::Requested);
-    out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason });
+    request_as(RequestId::EARLY_WARNING, target, out);
+}
+
+fn request_as(request: RequestId, target: MemberId, out: &mut Outbox) {
+    out.datagram(target, DatagramBody::HeartbeatRequest { target, request, reason: Reason::Requested });
 }
 
 /// Returns the unit of the early warning's waits: a tenth of the heartbeat interval.

@@ -170,7 +170,8 @@ impl Absences {
         let is_wanted = |it: &&Absence| {
             // Without its length, an absence that has ended would seem to go on.
             let is_timed = it.end.is_none() || it.lasted_ms.is_some();
-            it.since_us >= since_us && is_timed && it.causes.contains(&Cause::Quiet)
+            let was_quiet = it.causes.contains(&Cause::Quiet) || it.causes.contains(&Cause::BadLink);
+            it.since_us >= since_us && is_timed && was_quiet
         };
         let mut all = Vec::new();
         for (name, past) in &self.members {

@@ -56,6 +56,22 @@ fn a_lossy_host_gets_no_requests() {
 }
 
 #[test]
+//= docs/protocol.md#fd-42
+fn a_gray_host_that_rejoins_must_pass_tests_first() {
+    let mut world = followed(5);
+    world.inflict(Fault::HostLoss { host: 4, inward: 0.5, outward: 0.5 });
+    world.pass(seconds(20));
+    let before = world.id(4);
+    world.inflict(Fault::Crash { host: 4 });
+    world.wait(T * 2, |world| !world.view(3).contains(&before));
+    world.inflict(restart(4));
+    world.wait(T * 8, |world| world.view(3).len() == 5);
+    assert_eq!(share_served(&mut world, 4, 5), 0.0);
+    world.inflict(Fault::Heal);
+    world.wait(seconds(12), |world| world.serving_on(3).contains(&4));
+}
+
+#[test]
 fn a_deaf_host_is_found_without_mutual_heartbeats() {
     let mut world = followed(36);
     for host in polled_and_successor(&world) {

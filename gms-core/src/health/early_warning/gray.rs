@@ -11,21 +11,23 @@
 //! - If most links look bad, the fault is probably ours, and nobody is gray.
 //! - Tests get only what the early warning's own requests leave of their budget.
 //!
-//! Only the followers' list reads the verdict.
+//! Heavy loss often gets a member removed, and it rejoins under a new id. So the verdict passes to the
+//! next incarnation. Only the followers' list reads it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::facts::contacts::{Contact, Record};
+use crate::followers::serving::service_key;
 use crate::io::outbox::Outbox;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
 use crate::message::{Answers, RequestId};
 use crate::time::Timestamp;
 use crate::view::reach;
 
 use super::lateness::{BUDGET_INTERVALS, Lateness};
-use super::{request, respond, step};
+use super::{request_as, respond, step};
 
 /// What a missed test adds to the score, and what a response takes off. So the score climbs if fewer than
 /// three of seven round trips succeed, which is at 35 % loss each way.
@@ -45,16 +47,29 @@ const UNHEARD_TESTS_MAX: u8 = 6;
 const LAPSE_STEPS: u32 = 70;
 /// For how many steps nobody is gray after most links have looked bad.
 const OWN_FAULT_STEPS: u32 = 50;
+/// For how many member timeouts the verdict on a removed member awaits its next incarnation.
+const REJOINS_WITHIN: u32 = 12;
 /// Tests stop when this many intervals of the budget are spent. The last one is kept for suspect links.
 const SPENT_MAX: usize = 4;
+
+/// A request that awaits its response.
+#[derive(Debug)]
+struct Test {
+    /// Each test has its own, because a poor link also delivers old responses, as copies on a stream.
+    id: RequestId,
+    sent_at: Timestamp,
+    /// Whether it has raised the score. A slow response still takes that back.
+    is_missed: bool,
+}
 
 /// A link that has shown a sign of loss.
 #[derive(Debug, Default)]
 struct Doubt {
+    /// Names the peer across its incarnations.
+    service: u32,
     score: u8,
     is_gray: bool,
-    /// When we sent the tests that await their responses, oldest first.
-    pending: VecDeque<Timestamp>,
+    pending: Vec<Test>,
     /// When we sent the last test, or else began to doubt.
     tested_at: Timestamp,
     unheard_tests: u8,
@@ -66,8 +81,11 @@ struct Doubt {
 #[derive(Debug, Default)]
 pub(super) struct LinkTests {
     doubts: BTreeMap<MemberId, Doubt>,
+    /// The services that were gray when their member was removed, and when that was.
+    removed: BTreeMap<u32, Timestamp>,
     /// When to count the misses, and send the next tests.
     next_at: Option<Timestamp>,
+    tests_sent: u64,
     own_fault_until: Timestamp,
     /// A bit for each of the last judgements, set if most links were in doubt.
     widely_doubted: u16,
@@ -82,25 +100,45 @@ impl LinkTests {
     /// Handles any message from a peer. `was_late` says that the early warning asked for it in vain.
     pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, was_late: bool) {
         let Some(record) = facts.contacts.get(&contact.from) else { return };
-        let is_response = contact.answers == Answers::Request(RequestId::EARLY_WARNING);
         // See `ask_for_tests`.
-        let asks_for_tests = is_response
+        let asks_for_tests = contact.answers == Answers::Request(RequestId::EARLY_WARNING)
             && record.is_expected()
             && !record.is_mutual()
             && !self.doubts.contains_key(&contact.from);
         if was_late || asks_for_tests || misses_our_datagrams(facts, record) {
-            let new = || Doubt { tested_at: facts.now, ..Doubt::default() };
-            let doubt = self.doubts.entry(contact.from).or_insert_with(new);
+            let Some(member) = facts.view.member(&contact.from) else { return };
+            let doubt = self.doubts.entry(contact.from).or_insert_with(|| Doubt::new(facts, member));
             // A peer that asks has already missed several heartbeats.
             doubt.score = doubt.score.max(if asks_for_tests { SUSPECT } else { DOUBTED });
             doubt.troubled_at = facts.now;
         }
         let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
         doubt.unheard_tests = 0;
-        if is_response {
-            doubt.count_response(facts, contact);
+        if let Answers::Request(id) = contact.answers {
+            doubt.count_response(facts, id);
         }
         self.next_at.get_or_insert(facts.now);
+    }
+
+    /// Forgets the removed peers, but passes a verdict on to the same service's next incarnation.
+    //= docs/protocol.md#fd-42
+    pub(super) fn handle_view_installed(&mut self, facts: &Facts) {
+        for (_, doubt) in self.doubts.extract_if(.., |id, _| !facts.is_other(id)) {
+            if doubt.is_gray {
+                self.removed.insert(doubt.service, facts.now);
+            }
+        }
+        self.removed.retain(|_, at| facts.now.since(*at) < facts.timing().member_timeout * REJOINS_WITHIN);
+        if self.removed.is_empty() {
+            return;
+        }
+        for member in facts.others() {
+            if self.removed.remove(&service_key(member)).is_some() {
+                // The link may have been repaired meanwhile, so three responses clear it.
+                let doubt = Doubt { score: SUSPECT, is_gray: true, ..Doubt::new(facts, member) };
+                self.doubts.insert(member.id, doubt);
+            }
+        }
     }
 
     /// Forgets the running tests, whose responses a pause of this process has delayed.
@@ -120,10 +158,8 @@ impl LinkTests {
         if facts.now.since(due) > step(facts) {
             self.handle_pause();
         }
-        for (id, doubt) in &mut self.doubts {
-            if let Some(record) = facts.contacts.get(id) {
-                doubt.count_misses(facts, record);
-            }
+        for doubt in self.doubts.values_mut() {
+            doubt.count_misses(facts);
         }
         self.judge(facts, own);
         self.send_tests(facts, own, out);
@@ -139,7 +175,7 @@ impl LinkTests {
             // A very poor link is often silent, and that is no recovery.
             let has_lapsed =
                 facts.now.since(doubt.troubled_at) > step(facts) * LAPSE_STEPS && !own.silent().contains(id);
-            facts.is_other(id) && !is_cleared && !has_lapsed
+            !is_cleared && !has_lapsed
         });
         self.widely_doubted <<= 1;
         if !self.doubts.is_empty() && self.is_own_fault(facts, own) {
@@ -182,8 +218,10 @@ impl LinkTests {
             if !own.spend_request(facts, spent_max) {
                 break;
             }
-            request(*id, out);
-            doubt.pending.push_back(facts.now);
+            self.tests_sent += 1;
+            let test = Test { id: RequestId(self.tests_sent), sent_at: facts.now, is_missed: false };
+            request_as(test.id, *id, out);
+            doubt.pending.push(test);
             doubt.tested_at = facts.now;
             doubt.unheard_tests += 1;
         }
@@ -191,6 +229,10 @@ impl LinkTests {
 }
 
 impl Doubt {
+    fn new(facts: &Facts, member: &Member) -> Self {
+        Self { service: service_key(member), tested_at: facts.now, troubled_at: facts.now, ..Self::default() }
+    }
+
     const fn wants_test(&self) -> bool {
         self.score > 0 && self.unheard_tests < UNHEARD_TESTS_MAX
     }
@@ -206,36 +248,41 @@ impl Doubt {
 
     /// Counts a response if it belongs to a test. The early warning repeats its own requests until one
     /// succeeds, so their responses say nothing of the loss.
-    fn count_response(&mut self, facts: &Facts, contact: &Contact) {
-        // The ack names the newest datagram that the peer had, which may have left just after the test.
-        // A voter that is about to remove us sends no ack.
-        let is_acked = |sent: &Timestamp| {
-            contact.sent_after().is_none_or(|acked| acked >= *sent && acked.since(*sent) < step(facts) / 4)
-        };
-        let Some(place) = self.pending.iter().position(is_acked) else { return };
-        self.pending.remove(place);
-        self.score = self.score.saturating_sub(RESPONSE);
+    fn count_response(&mut self, facts: &Facts, id: RequestId) {
+        self.drop_lost_tests(facts);
+        let Some(place) = self.pending.iter().position(|test| test.id == id) else { return };
+        let refund = if self.pending.remove(place).is_missed { MISS } else { 0 };
+        self.score = self.score.saturating_sub(RESPONSE + refund);
         if self.score == 0 {
             self.is_gray = false;
         }
     }
 
-    fn count_misses(&mut self, facts: &Facts, record: &Record) {
-        // A slow link is not a lossy one, unless a response takes a whole interval.
-        let patience = (record.link().slowest_rtt() * 2).clamp(spacing(facts), spacing(facts) * 4);
-        while self.pending.front().is_some_and(|sent| facts.now.since(*sent) >= patience) {
-            self.pending.pop_front();
-            self.score = GRAY.min(self.score + MISS);
-            self.troubled_at = facts.now;
+    fn count_misses(&mut self, facts: &Facts) {
+        for test in &mut self.pending {
+            if !test.is_missed && facts.now.since(test.sent_at) >= spacing(facts) {
+                test.is_missed = true;
+                self.score = GRAY.min(self.score + MISS);
+                self.troubled_at = facts.now;
+            }
         }
+        self.drop_lost_tests(facts);
+    }
+
+    /// A slow link is not a lossy one, unless a response takes a whole interval.
+    fn drop_lost_tests(&mut self, facts: &Facts) {
+        self.pending.retain(|test| facts.now.since(test.sent_at) < spacing(facts) * 4);
     }
 }
 
-/// Whether the peer's acks show that our last datagram did not arrive, or that none ever has.
+/// Whether the peer's acks show that our last datagram did not arrive.
 fn misses_our_datagrams(facts: &Facts, record: &Record) -> bool {
+    // The link's own sample allows for the slowest recent round trip, which is long after each outage.
+    let ack_age_max =
+        facts.timing().heartbeat_interval + step(facts) * 2 + record.link().rtt().unwrap_or_default() * 2;
     let has_had_time = facts.now.since(record.expected_since()) > facts.timing().short_silence();
-    let never_acks = record.is_mutual() && has_had_time && record.acked(|_| true).is_none();
-    record.link().lacks_ack() || never_acks
+    let is_ack_old = facts.now.since(record.unacked_since()) > ack_age_max;
+    record.link().lacks_ack() || (record.is_mutual() && has_had_time && is_ack_old)
 }
 
 /// Asks our predecessors in the ring to test their links to us, if we have begun to miss most voters.
