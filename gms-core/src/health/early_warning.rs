@@ -82,10 +82,7 @@ impl EarlyWarning {
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
         // A response that a heartbeat has overtaken has still arrived.
         if self.tests_links(facts) && !contact.flags.sick {
-            // A sound link is sometimes late too, but then the first request succeeds.
-            let was_late = self.own.silent().contains(&contact.from)
-                || self.own.still_late().any(|id| id == contact.from);
-            self.link_tests.handle_contact(facts, contact, was_late);
+            self.link_tests.handle_contact(facts, contact, &self.own);
         }
         // An isolated peer counts: its service may well work while the seeds are down.
         if !contact.fresh || contact.flags.sick {

@@ -23,4 +23,6 @@ id_type! {
 impl RequestId {
     /// The id of an early warning's requests. Checks have random ids, so none takes the response for its own.
     pub(crate) const EARLY_WARNING: Self = Self(0);
+    /// No request has this id. A response with it asks the recipient to test its link to the sender.
+    pub(crate) const ASKS_FOR_TESTS: Self = Self(u64::MAX);
 }

@@ -22,12 +22,12 @@ use crate::facts::contacts::{Contact, Record};
 use crate::followers::serving::service_key;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::message::{Answers, RequestId};
+use crate::message::{Answers, DatagramBody, RequestId};
 use crate::time::Timestamp;
 use crate::view::reach;
 
 use super::lateness::{BUDGET_INTERVALS, Lateness};
-use super::{request_as, respond, step};
+use super::{request_as, step};
 
 /// What a missed test adds to the score, and what a response takes off. So the score climbs if fewer than
 /// three of seven round trips succeed, which is at 35 % loss each way.
@@ -37,6 +37,8 @@ const RESPONSE: u8 = 4;
 const DOUBTED: u8 = 6;
 /// From this score on, a link looks bad.
 const SUSPECT: u8 = 12;
+/// The score after a silence. Four responses clear it, because the first two may fall into one gap between bursts.
+const AFTER_SILENCE: u8 = 15;
 /// The highest score while the fault is probably ours. Otherwise the last peer to recover would be gray.
 const EXCUSED_MAX: u8 = 18;
 /// The highest score. At 10 % loss each way, one in ten million doubts reaches it.
@@ -97,19 +99,13 @@ impl LinkTests {
         self.doubts.iter().filter(|(_, doubt)| doubt.is_gray).map(|(id, _)| *id)
     }
 
-    /// Handles any message from a peer. `was_late` says that the early warning asked for it in vain.
-    pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, was_late: bool) {
-        let Some(record) = facts.contacts.get(&contact.from) else { return };
-        // See `ask_for_tests`.
-        let asks_for_tests = contact.answers == Answers::Request(RequestId::EARLY_WARNING)
-            && record.is_expected()
-            && !record.is_mutual()
-            && !self.doubts.contains_key(&contact.from);
-        if was_late || asks_for_tests || misses_our_datagrams(facts, record) {
-            let Some(member) = facts.view.member(&contact.from) else { return };
+    /// Handles any message from a peer. Call it before `own` has seen the message.
+    pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, own: &Lateness) {
+        if let Some(score) = self.sign_of_loss(facts, contact, own)
+            && let Some(member) = facts.view.member(&contact.from)
+        {
             let doubt = self.doubts.entry(contact.from).or_insert_with(|| Doubt::new(facts, member));
-            // A peer that asks has already missed several heartbeats.
-            doubt.score = doubt.score.max(if asks_for_tests { SUSPECT } else { DOUBTED });
+            doubt.score = doubt.score.max(score);
             doubt.troubled_at = facts.now;
         }
         let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
@@ -118,6 +114,24 @@ impl LinkTests {
             doubt.count_response(facts, id);
         }
         self.next_at.get_or_insert(facts.now);
+    }
+
+    /// Returns the least score of the sender's link, if the message shows a sign of loss.
+    fn sign_of_loss(&self, facts: &Facts, contact: &Contact, own: &Lateness) -> Option<u8> {
+        let record = facts.contacts.get(&contact.from)?;
+        let asks_for_tests = contact.answers == Answers::Request(RequestId::ASKS_FOR_TESTS);
+        // A sound link is sometimes late too, but then the first request succeeds.
+        let was_late = own.still_late().any(|id| id == contact.from);
+        if own.silent().contains(&contact.from) {
+            Some(AFTER_SILENCE)
+        } else if asks_for_tests && !self.doubts.contains_key(&contact.from) {
+            // It has already missed several heartbeats: see `ask_for_tests`.
+            Some(SUSPECT)
+        } else if was_late || misses_our_datagrams(facts, record) {
+            Some(DOUBTED)
+        } else {
+            None
+        }
     }
 
     /// Forgets the removed peers, but passes a verdict on to the same service's next incarnation.
@@ -304,7 +318,8 @@ pub(super) fn ask_for_tests(facts: &Facts, own: &mut Lateness, out: &mut Outbox)
     let recipients = view.place(&facts.me.id).and_then(|me| reach::recipients(view, me));
     for record in recipients.into_iter().flatten().map(|index| facts.contacts.at(index)) {
         if !record.is_expected() && own.spend_request(facts, BUDGET_INTERVALS) {
-            respond(record.id(), out);
+            let answers = Answers::Request(RequestId::ASKS_FOR_TESTS);
+            out.datagram(record.id(), DatagramBody::Heartbeat { answers });
         }
     }
 }
