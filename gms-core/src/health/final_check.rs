@@ -129,6 +129,8 @@ impl FinalCheck {
         for report in reports {
             self.add(report);
         }
+        // The view may have gained a third member meanwhile.
+        self.handle_view_installed(facts);
         self.consider_grace(facts);
     }
 

@@ -27,6 +27,8 @@ use crate::time::Timestamp;
 #[derive(Debug)]
 pub(super) struct HeadStart {
     check: Box<FinalCheck>,
+    /// The member whose report is awaited.
+    watcher: MemberId,
     /// Older refusals must not decide a later check.
     expires_at: Timestamp,
 }
@@ -55,10 +57,10 @@ pub(super) fn begin(
     // Its report will say what it found.
     barred.insert(watcher);
     let mut check = FinalCheck::new(facts, (suspect, Reason::Disconnected), false, Vec::new(), &barred, rng);
-    planted!(HintIsRefusal => check.note_finding(watcher, Finding::Refused));
     check.send_requests(facts, out);
     check.overlap_recheck(facts);
-    let head_start = HeadStart { expires_at: facts.now + check.grace(facts), check: Box::new(check) };
+    let expires_at = facts.now + check.grace(facts);
+    let head_start = HeadStart { check: Box::new(check), watcher, expires_at };
     peers.continue_final_checks(head_start.due(facts));
     peers.of_mut(suspect).head_start = Some(head_start);
 }
@@ -67,6 +69,17 @@ pub(super) fn begin(
 pub(super) fn take(facts: &Facts, peer: &mut Peer, out: &mut Outbox) -> Option<Box<FinalCheck>> {
     end_if_expired(facts, peer, out);
     peer.head_start.take().map(|it| it.check)
+}
+
+/// Returns the members whose head start awaits a report from `watcher`.
+pub(super) fn hinted_by(peers: &Peers, watcher: &MemberId) -> Vec<MemberId> {
+    peers.those(|peer| peer.head_start.as_ref().is_some_and(|it| it.watcher == *watcher))
+}
+
+pub(super) fn handle_unreachable(facts: &Facts, peers: &mut Peers, member: &MemberId) {
+    if let Some(head_start) = peers.known(member).and_then(|peer| peer.head_start.as_mut()) {
+        head_start.check.handle_unreachable(facts);
+    }
 }
 
 pub(super) fn handle_contact(peers: &mut Peers, contact: &Contact, out: &mut Outbox) {

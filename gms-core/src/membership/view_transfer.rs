@@ -153,18 +153,19 @@ impl ViewTransfer {
         }
     }
 
-    /// Connects to the distant members, since this one is about to propose a removal.
+    /// Connects to the distant members, since this one is about to propose the removal of `dead`.
     ///
     /// A successor has no connections yet, and a coordinator's are closed after a quiet minute.
     //= docs/protocol.md#fd-43
-    pub(crate) fn open_connections(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(crate) fn open_connections(&mut self, facts: &Facts, dead: &MemberId, out: &mut Outbox) {
         if self.broadcast_at.is_some_and(|at| facts.now < at + KEEP_OPEN_EVERY) {
             return;
         }
         let is_distant = |member: &&Member| {
             facts.contacts.get(&member.id).and_then(|it| it.link().rtt()).is_some_and(|rtt| rtt >= DISTANT)
         };
-        self.greet_all(facts, facts.others().filter(is_distant), out);
+        let survivors = facts.others().filter(|member| member.id != *dead);
+        self.greet_all(facts, survivors.filter(is_distant), out);
     }
 
     /// Sends `members` a frame that asks for nothing.
@@ -253,6 +254,22 @@ mod tests {
     #[test]
     fn a_member_without_a_view_gives_none() {
         assert_eq!(referrals(&[1, 2]), [50, 50, 0]);
+    }
+
+    //= docs/protocol.md#fd-43
+    #[test]
+    fn a_checker_connects_to_the_distant_survivors_once() {
+        let mut facts = Facts::of(view_with(5, 3, timing()), 1);
+        for (member, micros) in [(0, 80_000), (2, 80_000), (3, 200), (4, 2_000)] {
+            let record = facts.contacts.get_mut(&id(member)).unwrap();
+            record.link_mut().measure_rtt(Duration::from_micros(micros));
+        }
+        let (mut views, mut out) = (ViewTransfer::default(), Outbox::default());
+        let sent = [1_000, 30_999, 31_000].map(|millis| {
+            views.open_connections(facts.at(millis), &id(0), &mut out);
+            frames(&mut out).len()
+        });
+        assert_eq!(sent, [2, 0, 2]);
     }
 
     //= docs/protocol.md#lv-7

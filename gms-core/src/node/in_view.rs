@@ -212,8 +212,8 @@ impl InView {
                 {
                     self.channels.doubt_streams(&self.facts, member, out);
                 }
-                if self.health.handle_watch_ended(&self.facts, watch, report, out) {
-                    self.views.open_connections(&self.facts, out);
+                if let Some(dead) = self.health.handle_watch_ended(&self.facts, watch, report, out) {
+                    self.views.open_connections(&self.facts, &dead, out);
                 }
             }
             Input::Unreachable { to } => {

@@ -31,7 +31,6 @@ fn settled(seed: u64, members: usize, proxied: Option<usize>) -> World {
 pub(crate) fn only_the_checker_is_near(seed: u64) -> Scenario {
     let far = |from| at(7, Fault::Link { from, to: 3, link: delayed(ROUND_TRIP * 8) });
     let mut faults = Vec::from([1, 2, 4].map(far));
-    // The coordinator's own ICMP error then starts the check, long before the watcher reports.
     faults.push(at(7, Fault::Crash { host: 3 }));
     distant(seed, 5, faults)
 }
@@ -103,6 +102,27 @@ fn a_member_that_answers_datagrams_survives_false_proof_and_a_firewall() {
         assert!(cluster::all_told("MemberSuspected") > 0, "m{host}, seed {seed}: the watcher is misled");
         assert!(world.is_whole(5), "m{host}, seed {seed}");
         assert_eq!(world.id(host), before);
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn a_watcher_that_dies_after_its_hint_leaves_in_the_same_view() {
+    for (seed, micros) in sample(pairs(0..3, (2_800..4_200).step_by(100))) {
+        let mut world = cluster::formed(seed, 7, 7);
+        world.pass(seconds(3));
+        let ring = Vec::from_iter((0..7).map(|host| world.view(0).place(&world.id(host)).unwrap()));
+        let watcher_of = |host: Host| ring.iter().position(|place| (place + 1) % 7 == ring[host]).unwrap();
+        let host = (1..7).find(|host| watcher_of(*host) != 0).unwrap();
+        let before = world.view(0).id();
+        world.inflict(Fault::Crash { host });
+        // The watch connection ends after about 3 ms.
+        world.pass(Duration::from_micros(micros));
+        world.inflict(Fault::Crash { host: watcher_of(host) });
+        world.wait(millis(100), |world| world.view(0).len() == 5);
+        if micros < 3_500 {
+            assert_eq!(world.view(0).id().0, before.0 + 1, "seed {seed}, {micros} µs");
+        }
     }
 }
 

@@ -198,6 +198,11 @@ impl Record {
         &self.exchange().link
     }
 
+    #[cfg(test)]
+    pub(crate) fn link_mut(&mut self) -> &mut Link {
+        &mut self.exchange_mut().link
+    }
+
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
     pub(crate) fn acked(&self, counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
         self.exchange().acked(counts)

@@ -33,24 +33,25 @@ use super::Health;
 const RESPONSE_WAIT_MAX: Duration = Duration::from_millis(10);
 
 impl Health {
-    /// Handles a watch connection that ended, or could not be opened. Returns whether a head start began here.
+    /// Handles a watch connection that ended, or could not be opened. Returns the member, if its head start began here.
     pub(crate) fn handle_watch_ended(
         &mut self,
         facts: &Facts,
         watch: WatchId,
         report: WatchReport,
         out: &mut Outbox,
-    ) -> bool {
-        let Some(member) = self.crash_signals.handle_watch_ended(facts, watch, report) else { return false };
+    ) -> Option<MemberId> {
+        let member = self.crash_signals.handle_watch_ended(facts, watch, report)?;
         // Go on even if others have reported the member: only its watcher can have proof.
         if self.may_suspect(facts, &member) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
-            return self.may_prove(facts, &member) && self.give_hint(facts, member, out);
+            let has_begun = self.may_prove(facts, &member) && self.give_hint(facts, member, out);
+            return has_begun.then_some(member);
         }
         if self.may_prove(facts, &member) {
             self.raise(facts, &[member], Reason::Disconnected, None, out);
         }
-        false
+        None
     }
 
     /// Tells the voter that will check `member` of our proof. Returns whether a head start began here.
@@ -78,6 +79,12 @@ impl Health {
         member: MemberId,
         out: &mut Outbox,
     ) -> bool {
+        planted!(HintIsRefusal => {
+            let (reason, silent_for) = (Reason::Disconnected, Duration::ZERO);
+            let report = crate::message::SuspectRequest { member, reason, silent_for, replaced_by: None };
+            let (flags, id) = (crate::message::Flags::default(), crate::message::AccusationId(0));
+            self.handle_suspect_members(facts, watcher, flags, id, &[report], out);
+        });
         let may_check = is_fast(facts) && facts.view.is_voter(&facts.me.id);
         let is_new = member != watcher && !self.peers.of(&member).is_in_question();
         if !may_check || !is_new || !self.may_suspect(facts, &member) {
@@ -96,6 +103,13 @@ impl Health {
     /// Why this member's own watch connection gave the coordinator no proof against `member`.
     pub(crate) fn missing_proof(&self, member: &MemberId) -> NoProof {
         self.crash_signals.proof(member).err().unwrap_or(NoProof::Unreported)
+    }
+
+    /// Probes the members of whose death `suspect` gave a hint, since its report may never come.
+    pub(super) fn probe_hinted(&mut self, facts: &Facts, suspect: &MemberId, out: &mut Outbox) {
+        for member in head_start::hinted_by(&self.peers, suspect) {
+            self.crash_signals.probe(facts, &mut self.peers, member, out);
+        }
     }
 
     /// Whether this member has proof against `member`, has not reported it yet, and may do so.
@@ -123,7 +137,9 @@ impl Health {
         if let Some(ended) = checker::handle_unreachable(facts, &mut self.peers, &member, out) {
             return self.conclude(facts, ended, facts.me.id, out);
         }
-        if self.should_probe(facts, member) {
+        head_start::handle_unreachable(facts, &mut self.peers, &member);
+        // A head start's own request draws such an error. A probe would race with the watcher's report.
+        if self.peers.of(&member).head_start.is_none() && self.should_probe(facts, member) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
         }
     }

@@ -75,6 +75,7 @@ impl Health {
         checker::start(facts, &mut self.peers, found, is_official, &mut self.rng, out);
         self.peers.timers.sweep = facts.now;
         for (dead, _) in found.iter().filter(|(_, reason)| reason.is_refusal()) {
+            self.probe_hinted(facts, dead, out);
             self.find_further_deaths(facts, dead, out);
         }
     }

@@ -154,7 +154,7 @@ impl InView {
             }
             MemberDatagram::DeathHint { member } => {
                 if self.health.handle_death_hint(&self.facts, from, member, out) {
-                    self.views.open_connections(&self.facts, out);
+                    self.views.open_connections(&self.facts, &member, out);
                 }
             }
             MemberDatagram::VerifyReply { check, suspect, finding } => {
