@@ -162,12 +162,18 @@ fn a_seat_stays_vacant_without_a_spare() {
 //= docs/protocol.md#rp-6
 #[test]
 fn a_newcomer_fills_a_vacancy_at_once() {
-    let mut world = cluster(0, 3, vec![BY_COMMAND]);
-    world.inflict(Fault::Crash { host: 2 });
-    world.pass(T);
-    world.inflict(Fault::Start { host: 3 });
-    // Two heartbeat intervals would be 0.4 T.
-    world.wait(T / 3, |world| is_sound(world, 3));
+    let fill = |seed| {
+        let mut world = cluster(seed, 3, vec![BY_COMMAND]);
+        world.inflict(Fault::Crash { host: 2 });
+        world.pass(T);
+        let began = world.now();
+        world.inflict(Fault::Start { host: 3 });
+        // The coordinator may need the newcomer's next heartbeat to see its lease, and plans with its own next one.
+        world.wait(T * 9 / 20, |world| is_sound(world, 3));
+        world.now().since(began)
+    };
+    // A probation of two heartbeat intervals would add 0.4 T to each.
+    assert!((0..6).map(fill).min() < Some(T / 3));
 }
 
 //= docs/protocol.md#rp-5
