@@ -150,7 +150,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ClearedIsForgotten], of!(|seed| timed(seed, &[Row::FalseSuspicions])), 8, IN_TIME),
     case(&[IsolatedAccuses], of!(stays_behind_with_friends), 8, JUDGE),
     case(&[AliveIsIgnored], of!(cleared_before_it_died), 8, FOLLOWS),
-    case(&[OneRefusalIsProof], of!(one_is_refused), 8, EVIDENCE),
+    case(&[OneRefusalIsProof], of!(one_is_refused), 8, FOLLOWS),
     case(&[HintIsRefusal], of!(only_the_checker_is_near), 2, "which has refused nobody else"),
     case(&[OneEarlyRefusalSuffices], of!(a_kill_without_icmp), 2, "without a recheck"),
     case(&[ResetIsRefusal], of!(silent_and_broken), 8, "who is taken for gone is gone"),
