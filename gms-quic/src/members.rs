@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use gms_core::Timestamp;
+use gms_core::config::CrashDetection;
 use gms_core::member::{Member, canonical};
 use gms_core::view::View;
 
@@ -81,6 +82,10 @@ impl Members {
     pub(crate) fn hush(&self, now: Timestamp, at: SocketAddr) {
         let mut table = self.table();
         let Some(timing) = table.view.as_ref().map(|view| view.timing().clone()) else { return };
+        // A strict cluster needs no errors, and starts no check that would expose a false one.
+        if timing.crash_detection == CrashDetection::Strict {
+            return;
+        }
         let Some(known) = table.member_at(at) else { return };
         if known.hush.is_none_or(|last| last.next_from <= now) {
             // At any timing, a false error costs at most one heartbeat.
