@@ -37,7 +37,7 @@ const RESPONSE: u8 = 4;
 const DOUBTED: u8 = 6;
 /// From this score on, a link looks bad.
 const SUSPECT: u8 = 12;
-/// The score after a silence. Four responses clear it, because the first two may fall into one gap between bursts.
+/// The score after a silence. Four responses clear it.
 const AFTER_SILENCE: u8 = 15;
 /// The highest score while the fault is probably ours. Otherwise the last peer to recover would be gray.
 const EXCUSED_MAX: u8 = 18;
@@ -75,6 +75,8 @@ struct Doubt {
     /// When we sent the last test, or else began to doubt.
     tested_at: Timestamp,
     unheard_tests: u8,
+    /// No test leaves before this.
+    rests_until: Timestamp,
     /// The last sign of loss, or missed test.
     troubled_at: Timestamp,
 }
@@ -109,6 +111,11 @@ impl LinkTests {
             doubt.troubled_at = facts.now;
         }
         let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
+        // Tests that start with the first message after a gap would all fall between two bursts of loss.
+        if doubt.unheard_tests == UNHEARD_TESTS_MAX || own.has_missed(&contact.from) {
+            doubt.rests_until = facts.now + spacing(facts) * 2;
+            doubt.tested_at = facts.now;
+        }
         doubt.unheard_tests = 0;
         if let Answers::Request(id) = contact.answers {
             doubt.count_response(facts, id);
@@ -120,14 +127,12 @@ impl LinkTests {
     fn sign_of_loss(&self, facts: &Facts, contact: &Contact, own: &Lateness) -> Option<u8> {
         let record = facts.contacts.get(&contact.from)?;
         let asks_for_tests = contact.answers == Answers::Request(RequestId::ASKS_FOR_TESTS);
-        // A sound link is sometimes late too, but then the first request succeeds.
-        let was_late = own.still_late().any(|id| id == contact.from);
         if own.silent().contains(&contact.from) {
             Some(AFTER_SILENCE)
         } else if asks_for_tests && !self.doubts.contains_key(&contact.from) {
             // It has already missed several heartbeats: see `ask_for_tests`.
             Some(SUSPECT)
-        } else if was_late || misses_our_datagrams(facts, record) {
+        } else if own.has_missed(&contact.from) || misses_our_datagrams(facts, record) {
             Some(DOUBTED)
         } else {
             None
@@ -225,7 +230,8 @@ impl LinkTests {
 
     /// Tests the suspect links first, and among equals those that have waited longest.
     fn send_tests(&mut self, facts: &Facts, own: &mut Lateness, out: &mut Outbox) {
-        let mut due: Vec<_> = self.doubts.iter_mut().filter(|(_, doubt)| doubt.wants_test()).collect();
+        let is_due = |doubt: &Doubt| doubt.wants_test() && facts.now >= doubt.rests_until;
+        let mut due: Vec<_> = self.doubts.iter_mut().filter(|(_, doubt)| is_due(doubt)).collect();
         due.sort_by_key(|(_, doubt)| (!doubt.is_suspect(), doubt.tested_at));
         for (id, doubt) in due {
             let spent_max = if doubt.is_suspect() { SPENT_MAX } else { SPENT_MAX - 1 };

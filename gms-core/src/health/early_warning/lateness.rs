@@ -99,6 +99,11 @@ impl Lateness {
         self.late.iter().filter(|peer| peer.attempts > 1).map(|peer| peer.id)
     }
 
+    /// Whether `id` is silent, or has missed a request. A sound link is sometimes late too, but misses none.
+    pub(super) fn has_missed(&self, id: &MemberId) -> bool {
+        self.silent.contains(id) || self.still_late().any(|late| late == *id)
+    }
+
     /// Whether we would find `id` silent after a single missed heartbeat.
     pub(super) fn is_prompt_about(&self, facts: &Facts, id: &MemberId) -> bool {
         self.asks && facts.contacts.get(id).is_some_and(|it| it.is_expected() && !is_new(it))
