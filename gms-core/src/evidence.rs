@@ -238,12 +238,12 @@ impl Evidence {
         ));
         for report in &self.verifiers {
             let by = name_of(&report.by);
-            parts.push(match report.finding {
-                Some(Finding::Other(_)) => format!("{by} looked: another process answered"),
-                Some(finding) => format!("{by} looked: {finding}"),
+            match report.finding {
+                Some(Finding::Other(_)) => parts.push(format!("{by} looked: another process answered")),
+                Some(finding) => parts.push(format!("{by} looked: {finding}")),
                 // A verifier starts after the checker, so its report of silence is usually too late.
-                None => format!("{by} was also asked to probe it"),
-            });
+                None => {}
+            }
         }
         parts.push(format!("verdict {} after {} of silence", self.verdict, rounded(self.silent_for)));
         if !self.fenced_by.is_empty() {
@@ -281,17 +281,14 @@ mod tests {
     }
 
     #[test]
-    fn a_verifier_not_waited_for_is_not_late() {
+    fn a_verifier_without_a_finding_is_left_out() {
         let said = |finding, verdict| {
             let sentence = evidence(finding, verdict).sentence(&|_| "m2".into());
             sentence.split("; ").find(|part| part.starts_with("m2")).map(str::to_owned)
         };
         let looked = said(Some(Finding::Refused), Verdict::Gone);
         assert_eq!(looked.as_deref(), Some("m2 looked: refused"));
-        let pending = said(None, Verdict::Gone);
-        assert_eq!(pending.as_deref(), Some("m2 was also asked to probe it"));
-        let silent = said(None, Verdict::Silent);
-        assert_eq!(silent.as_deref(), Some("m2 was also asked to probe it"));
+        assert_eq!([said(None, Verdict::Gone), said(None, Verdict::Silent)], [None, None]);
     }
 
     #[test]

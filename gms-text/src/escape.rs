@@ -41,6 +41,13 @@ pub fn excerpt(text: &str) -> String {
     }
 }
 
+/// Returns a name in the form in which it can be pasted at the end of a shell command.
+pub fn argument(name: &str) -> String {
+    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
+    let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
+    if name.starts_with('-') { format!("-- {word}") } else { word }
+}
+
 fn is_control(c: char) -> bool {
     // Unicode's line separators, and the codes that set the direction of the text after them.
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -55,6 +62,12 @@ mod tests {
         assert_eq!(escape("\x1b[2J\r\n\x7f\u{9b}\u{202e}"), r"\u001b[2J\r\n\u007f\u009b\u202e");
         let plain = "cafe\u{301} \"备份\" שלום 👩\u{200d}🚀 C:\\new";
         assert_eq!(escape(plain), plain);
+    }
+
+    #[test]
+    fn a_name_is_one_argument() {
+        let names = ["web-1", "web 1", "it's", "-x"].map(argument);
+        assert_eq!(names, ["web-1", "'web 1'", r"'it'\''s'", "-- -x"]);
     }
 
     #[test]

@@ -2,15 +2,15 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
 use crate::encoding::{decode, utf16_order};
 use crate::limits;
 
-/// How long a named pipe may lack a writer. A script starts both ends at about the same time.
-const WRITER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a named pipe may lack its other end. A script starts both at about the same time.
+const PIPE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the text of a file or a pipe.
 ///
@@ -40,11 +40,28 @@ pub fn open(path: &Path) -> io::Result<File> {
         Err(error) if error.kind() == ErrorKind::InvalidInput => {}
         result => return result,
     }
+    open_pipe(path, File::open, "it is a pipe that nobody writes to")
+}
+
+/// Creates or empties a file, or opens a pipe for writing.
+///
+/// # Errors
+///
+/// Also fails for a named pipe that nobody opens for reading.
+pub fn create(path: &Path) -> io::Result<File> {
+    if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
+        open_pipe(path, File::create, "it is a pipe that nobody reads")
+    } else {
+        File::create(path)
+    }
+}
+
+fn open_pipe(path: &Path, open: fn(PathBuf) -> io::Result<File>, if_unused: &str) -> io::Result<File> {
+    let path = path.to_owned();
+    let (sender, opened) = mpsc::channel();
     // Opening a pipe can't be cancelled, so the thread stays until the process ends.
-    let (path, (sender, opened)) = (path.to_owned(), mpsc::channel());
-    std::thread::Builder::new().spawn(move || sender.send(File::open(path)))?;
-    let unused = |_| io::Error::new(ErrorKind::TimedOut, "it is a pipe that nobody writes to");
-    opened.recv_timeout(WRITER_TIMEOUT).map_err(unused)?
+    std::thread::Builder::new().spawn(move || sender.send(open(path)))?;
+    opened.recv_timeout(PIPE_TIMEOUT).map_err(|_| io::Error::new(ErrorKind::TimedOut, if_unused))?
 }
 
 /// Opens a regular file. Use it for files that are read again or written.

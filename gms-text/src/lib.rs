@@ -16,8 +16,8 @@ mod list;
 mod time;
 
 pub use encoding::{decode, pem, transcode};
-pub use escape::{escape, escape_lines, excerpt};
-pub use file::{bytes_from, open, open_plain, read, read_from, read_plain};
+pub use escape::{argument, escape, escape_lines, excerpt};
+pub use file::{bytes_from, create, open, open_plain, read, read_from, read_plain};
 pub use lines::{Line, Lines, Skipped};
 pub use list::{addresses, list};
 pub use time::{micros, millis};

@@ -10,6 +10,10 @@ pub const TLS: u64 = 1 << 20;
 pub const SETTINGS: u64 = 1 << 20;
 /// A crontab.
 pub const CRONTAB: u64 = 1 << 20;
+/// The rules of a time zone. Real ones have a few KiB.
+pub const ZONE: u64 = 1 << 20;
+/// What Linux allows for one argument or variable of a program, with the zero that ends it.
+pub const ARGUMENT: u64 = 128 << 10;
 /// Any other file that is read whole.
 pub const TEXT: u64 = 16 << 20;
 /// One line of a trace or a history. The longest that a member writes lists a whole view.

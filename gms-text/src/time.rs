@@ -9,12 +9,14 @@ pub fn micros(us: u64) -> String {
     }
 }
 
-/// Formats milliseconds: `216 ms`, `16.1 s`, `3 min`.
+/// Formats milliseconds: `216 ms`, `16.1 s`, `3 min`, `5 h`, `7 days`.
 pub fn millis(ms: u64) -> String {
     match ms {
         ..1_000 => format!("{ms} ms"),
         1_000..100_000 => format!("{:.1} s", ms as f64 / 1e3),
-        _ => format!("{} min", ms / 60_000),
+        100_000..7_200_000 => format!("{} min", ms / 60_000),
+        7_200_000..172_800_000 => format!("{} h", ms / 3_600_000),
+        _ => format!("{} days", ms / 86_400_000),
     }
 }
 
@@ -24,5 +26,6 @@ mod tests {
     fn times_have_at_most_three_digits() {
         let times = [180, 1_417, 27_717, 999_999, 16_054_000, 200_000_000].map(super::micros);
         assert_eq!(times, ["180 µs", "1.4 ms", "28 ms", "1.0 s", "16.1 s", "3 min"]);
+        assert_eq!([7_199_000, 7_200_000, 604_800_000].map(super::millis), ["119 min", "2 h", "7 days"]);
     }
 }

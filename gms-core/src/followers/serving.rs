@@ -36,6 +36,20 @@ pub(super) const RESTART_TIMEOUTS: u32 = 2;
 /// How many former servers are remembered.
 const FORMER_MAX: usize = 1024;
 
+/// Returns whether a member's health check passes, if its `new` record has another result than the `old` one.
+pub fn new_check_result(old: &Member, new: &Member) -> Option<bool> {
+    let result = |member: &Member| match Service::of_check(member) {
+        Service::Unchecked => None,
+        service => member.tag(HEALTH_TAG).map(|_| service == Service::Serving),
+    };
+    result(new).filter(|passes| result(old) != Some(*passes))
+}
+
+/// Says that the health check of the member `name` has a new result.
+pub fn check_result(name: &str, passes: bool) -> String {
+    format!("{name} {} its health check", if passes { "passes" } else { "fails" })
+}
+
 /// Whether a member serves, or the first reason why it does not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]

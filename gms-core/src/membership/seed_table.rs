@@ -162,6 +162,7 @@ impl SeedTable {
             }
             let voter = voter.map(|voter| voter.id);
             if seed.voter.map(|(id, _)| id) != voter {
+                seed.departed = seed.voter.map(|(id, _)| (id, now)).or(seed.departed);
                 seed.voter = voter.map(|id| (id, time_of(asked(now, 0))));
                 seed.filled_at = seed.voter.map(|(_, at)| at).or(seed.filled_at);
             }

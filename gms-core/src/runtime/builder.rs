@@ -110,6 +110,7 @@ impl Builder {
     }
 
     /// Adds seeds, each as `HOST:PORT`, `IP:PORT` or `[IPV6]:PORT`. The port defaults to 7790.
+    /// One entry may list several with commas, as `--join` does.
     ///
     /// Give every member the same list, usually of three or five seeds. The cluster works while a
     /// majority of them does. Without seeds, this member starts a cluster of its own.

@@ -1,23 +1,27 @@
-//! Logs why a member is outside its cluster, or alone in it, and why it has stopped.
+//! Logs who comes and goes, why a member is outside its cluster or alone in it, and why it has stopped.
 //!
-//! Many programs never read their events, and would wait in silence. So the few events about the
-//! member's own standing also go to the target `gms::event`. A program that prints events itself turns
-//! that target off, as `gms run` does. What no event says goes to other targets.
+//! Many programs never read their events, and would wait in silence. So the few events that an operator
+//! needs also go to the target `gms::event`. A program that prints events itself turns that target off,
+//! as `gms run` does. What no event says goes to other targets.
 //!
 //! The hard case is a *replica*, a member whose cluster chooses its own voters. Behind a closed port, it
 //! may start a cluster of one, which works. A deploy looks the same for a while. So silent addresses are
 //! first only a note, and become a warning when `gms status` takes them for a problem.
 
+use std::sync::Arc;
+
 use gms_text::escape;
 
 use crate::config::plain_name;
 use crate::event::search::Search;
-use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, advice, hints};
+use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advice, hints};
+use crate::followers::serving::{Service, check_result, new_check_result};
 use crate::member::Member;
 use crate::membership::replicas::report::{ReplicaReport, named};
 use crate::runtime::blocked_udp::BlockedUdp;
 use crate::runtime::shared::Shared;
 use crate::seeds::SeedName;
+use crate::view::View;
 
 /// What the log has said, so that a lasting fault gets one line.
 #[derive(Debug, Default)]
@@ -25,6 +29,8 @@ pub(super) struct MemberLog {
     blocked_udp: BlockedUdp,
     wrong_address: Option<(String, String)>,
     findings: Vec<Finding>,
+    /// The last view, which the next one is compared with.
+    view: Option<Arc<View>>,
     /// Whether the member leaves only because the program has dropped its last handle.
     pub(super) is_dropped: bool,
 }
@@ -39,7 +45,7 @@ enum Finding {
 }
 
 impl MemberLog {
-    /// Logs an event, if it is about this member's place in the cluster.
+    /// Logs an event, if it is about a member's place in the cluster.
     pub(super) fn handle_event(&mut self, event: &Event, me: &Member, shared: &Shared) {
         let member = me.name.as_str();
         match event {
@@ -57,6 +63,9 @@ impl MemberLog {
                 self.blocked_udp = BlockedUdp::after(&shared.stats());
                 tracing::warn!(target: "gms::event", member, "{event}");
             }
+            Event::ViewInstalled(change) => self.log_view(event, change, member),
+            // Each new cluster does that until its first heartbeats arrive. A lasting isolation has its own line.
+            Event::JoinerRefused { reason: JoinRefusal::Isolated, .. } => {}
             Event::Isolated(_)
             | Event::SeedMisfit { .. }
             | Event::JoinerRefused { .. }
@@ -64,6 +73,30 @@ impl MemberLog {
             | Event::AddressChanged { .. }
             | Event::Stopped { .. } => tracing::warn!(target: "gms::event", member, "{event}"),
             _ => {}
+        }
+    }
+
+    /// Logs who has come or gone, and each new drain or result of a health check.
+    fn log_view(&mut self, event: &Event, change: &ViewChange, member: &str) {
+        // The event `Joined` has told the first view.
+        let Some(before) = self.view.replace(Arc::clone(&change.view)) else { return };
+        let has_departures = change.departed().next().is_some();
+        if !change.crashed.is_empty() {
+            tracing::warn!(target: "gms::event", member, "{event}");
+        } else if has_departures || !change.joined.is_empty() {
+            tracing::info!(target: "gms::event", member, "{event}");
+        }
+        for new in change.view.records_apart_from(&before) {
+            let Some(old) = before.member(&new.id) else { continue };
+            let name = escape(&new.name);
+            if let Some(passes) = new_check_result(old, new) {
+                tracing::info!(target: "gms::event", member, "{}", check_result(&name, passes));
+            }
+            if old.drains && !new.drains {
+                tracing::info!(target: "gms::drain", "{name} no longer drains");
+            } else if !old.drains && Service::of(new, &[]) == Service::Draining {
+                tracing::info!(target: "gms::drain", "{name} drains, so it gets no requests or new work");
+            }
         }
     }
 

@@ -8,6 +8,8 @@
 //!   delays no news of other peers.
 //! - After a burst of reports, further ones are spaced out. That covers loss on hundreds of links.
 //!
+//! A view that removes a peer has its own line, after which the warning would be old news.
+//!
 //! Nothing here wakes the event loop, which comes by with each heartbeat anyway.
 
 use std::collections::BTreeMap;
@@ -142,10 +144,11 @@ impl QuietLog {
             } else {
                 End::Removed
             };
+            // A peer that followers have held drops off without a view.
+            let is_told_by_view = !matches!(list.departure(id), Departure::Unknown | Departure::NotInCluster);
             let is_news = match silence.start {
-                Start::Logged => true,
-                // The view of a planned leave may arrive just after the warning.
-                Start::Due => list.departure(id) != Departure::Left,
+                _ if is_told_by_view => false,
+                Start::Logged | Start::Due => true,
                 // The summary alone would make a death look like one more flap.
                 Start::Withheld => end == End::Removed,
             };
@@ -277,9 +280,10 @@ fn span(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::State;
+    use crate::event::{Removed, State, ViewChange};
+    use crate::evidence::Verdict;
     use crate::followers::Shown;
-    use crate::testing::{addr, at, id, leave, timing, view_with};
+    use crate::testing::{addr, at, evidence, id, leave, timing, view_with};
     use crate::view::View;
 
     struct Test {
@@ -376,6 +380,22 @@ mod tests {
         test.view = leave(&test.view, &[2]).0;
         test.step(18_000, &[]);
         assert_eq!(test.step(19_000, &[]), ["m2 dropped off the list after being quiet for 2.0 s"]);
+    }
+
+    #[test]
+    fn nothing_follows_the_view_that_removes_a_peer() {
+        for removed_at in [100, 3000] {
+            let mut test = Test::new(3);
+            test.step(0, &[2]);
+            assert_eq!(test.step(removed_at, &[2]).len(), usize::from(removed_at == 3000));
+            let (before, after) = (Arc::clone(&test.view), leave(&test.view, &[2]).0);
+            let mut change = ViewChange::between(&before, &after, None);
+            let member = change.gone.remove(0);
+            change.crashed.push(Removed { member, evidence: evidence(Verdict::Gone, &[]) });
+            test.list.record_departures(&change);
+            test.view = after;
+            assert!(test.step(removed_at, &[]).is_empty() && test.step(9000, &[]).is_empty());
+        }
     }
 
     #[test]

@@ -20,7 +20,9 @@ pub enum Join {
 
 /// Parses the entries of `--join`.
 pub fn parse_join(entries: &[impl AsRef<str>]) -> Result<Join, SeedError> {
-    let entries = || entries.iter().map(AsRef::as_ref);
+    // A list may end with a comma. An empty entry elsewhere is a mistake, such as an unset variable.
+    let lists = || entries.iter().map(|list| list.as_ref().trim_end());
+    let entries = || lists().flat_map(|list| list.strip_suffix(',').unwrap_or(list).split(','));
     match entries().enumerate().find(|(_, entry)| after_prefix(entry).is_some()) {
         None => {
             let names = entries().map(SeedName::parse_given).collect::<Result<Vec<_>, _>>()?;
@@ -31,8 +33,7 @@ pub fn parse_join(entries: &[impl AsRef<str>]) -> Result<Join, SeedError> {
                 Some("") => Err(SeedError::NoHost),
                 host => SeedName::parse_given(host.unwrap_or(entry)),
             };
-            let hosts = entries().flat_map(|entry| entry.split(','));
-            let mut hosts = hosts.map(parse).collect::<Result<Vec<_>, _>>()?;
+            let mut hosts = entries().map(parse).collect::<Result<Vec<_>, _>>()?;
             hosts.sort_unstable();
             hosts.dedup();
             if hosts.len() > HOSTS_MAX {
@@ -64,6 +65,14 @@ impl SeedName {
 mod tests {
     use super::*;
     use crate::testing::name;
+
+    #[test]
+    fn one_entry_may_be_a_list() {
+        for list in ["a,b:1", "a, b:1,\n"] {
+            assert_eq!(parse_join(&[list]), parse_join(&["a", "b:1"]));
+        }
+        assert!(parse_join(&["a,,b"]).is_err() && parse_join(&[""]).is_err() && parse_join(&[","]).is_err());
+    }
 
     #[test]
     fn the_first_prefix_covers_all_hosts() {

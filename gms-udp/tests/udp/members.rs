@@ -68,6 +68,19 @@ async fn the_log_explains_each_failed_start() {
 }
 
 #[gms_lab::test]
+async fn the_log_tells_what_happens_to_peers() {
+    let addr = free_addr();
+    let _voter = start(member("watcher").join([&addr]), &addr).await;
+    let peer = start(member("peer").join([&addr]), "127.0.0.1:0").await;
+    logged(&["INFO", "watcher", "joined: peer"]).await;
+    timeout(LONG, peer.joined()).await.unwrap().unwrap();
+    peer.set_health(false).await.unwrap();
+    logged(&["INFO", "watcher", "peer fails its health check"]).await;
+    peer.abort();
+    logged(&["WARN", "watcher", "crashed: peer"]).await;
+}
+
+#[gms_lab::test]
 async fn a_drop_that_leaves_readers_behind_warns() {
     let mut serving = start(member("careless"), "127.0.0.1:0").await.watch_serving(&[]);
     logged(&["WARN", "careless", "dropped its last `Gms`"]).await;

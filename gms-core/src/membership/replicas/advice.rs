@@ -4,6 +4,8 @@
 //! second one. So the advice names only the form of the command that refuses unexpected silence. It
 //! never fills in the silent addresses, which the operator would then vouch for without a look.
 
+use crate::event::hints::align;
+
 use super::report::{LoopbackName, ReplicaReport, Wait};
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
@@ -104,7 +106,10 @@ impl ReplicaReport {
             Wait::OtherSite(_) => {
                 "take that address out of --join and DNS, and start this replica's voters; or, to join that cluster now, restart with an empty --state-dir".into()
             }
-            Wait::Mismatch(_) => "give all replicas the same settings; gms doctor finds the difference".into(),
+            Wait::Mismatch(_) => {
+                let answer = self.misfits.first().map(|(_, answer)| answer.to_string());
+                align(&answer.unwrap_or_default()).into()
+            }
             Wait::Disk => "wait, or repair --state-dir".into(),
             Wait::LastChance(_) => "if any other replica may still run, interrupt the bootstrap now".into(),
             Wait::Looking | Wait::Founding | Wait::Joining(_) | Wait::Voters | Wait::DnsLag | Wait::RollCall(_) => return None,

@@ -16,6 +16,9 @@ use crate::time::Timestamp;
 use super::KNOWN_FOR;
 use super::polling::LastResponses;
 
+/// How long a voter that leaves may still answer, after the view without it.
+const LINGERS_FOR: Duration = Duration::from_secs(1);
+
 /// A discovery response from a compatible process, and when it arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
@@ -61,6 +64,8 @@ pub(super) struct Seed {
     pub(super) voter: Option<(MemberId, Timestamp)>,
     /// When this seat was last filled. Unlike `voter`, it outlasts that voter's removal.
     pub(super) filled_at: Option<Timestamp>,
+    /// The last voter that has lost this seat, and when we learned that.
+    pub(super) departed: Option<(MemberId, Timestamp)>,
     pub(super) heard: Option<Heard>,
     pub(super) responded: LastResponses,
     /// The process that has responded only on streams, and since when.
@@ -91,6 +96,7 @@ impl Seed {
             responder: None,
             voter: None,
             filled_at: None,
+            departed: None,
             heard: None,
             responded: LastResponses::default(),
             only_on_streams: None,
@@ -135,8 +141,17 @@ impl Seed {
             None if self.addr.is_none() && self.name.is_personal() => SeedAnswer::NoAnswer,
             // Polling stops once the seat is filled. If that voter dies soon, it must not seem to be waiting.
             None if self.answer == SeedAnswer::NotInCluster && has_joined_since => SeedAnswer::NoAnswer,
+            None if self.has_departed_since_answer() => SeedAnswer::NoAnswer,
             None => self.answer(now),
         }
+    }
+
+    /// Whether the last answer is that of a voter on its way out. A stopped container refuses no
+    /// connection, so nothing would replace that answer.
+    fn has_departed_since_answer(&self) -> bool {
+        let (Some(responder), Some((voter, at))) = (self.responder, self.departed) else { return false };
+        let is_from_cluster = matches!(self.answer, SeedAnswer::Coordinator(_) | SeedAnswer::Isolated);
+        is_from_cluster && responder.id == voter && responder.asked <= at + LINGERS_FOR
     }
 
     /// Returns the last result, or `NoAnswer` if it has expired.

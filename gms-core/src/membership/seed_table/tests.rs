@@ -90,6 +90,17 @@ fn a_voter_that_has_joined_no_longer_seems_to_wait() {
 }
 
 #[test]
+fn a_departure_outranks_the_last_answer() {
+    let mut table = table(0);
+    table.note_voters(at(1_000), &view_of(3));
+    table.note_voters(at(2_000), &changed(&view_of(3), |it| it.left = vec![id(1)]));
+    table.hear(at(2_020), &answer(in_cluster(1, CLUSTER, 0, 7), 1, 2_010));
+    assert_eq!(table.responses(at(2_030))[1].1, SeedAnswer::NoAnswer);
+    table.hear(at(4_020), &answer(in_cluster(1, CLUSTER, 0, 7), 1, 4_010));
+    assert_eq!(table.responses(at(4_030))[1].1, SeedAnswer::Coordinator(addr(0)), "it still runs");
+}
+
+#[test]
 fn late_answers_do_not_replace_newer_ones() {
     let mut table = table(0);
     table.hear(at(1_010), &answer(in_cluster(1, CLUSTER, 1, 7), 1, 1_005));
