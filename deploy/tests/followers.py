@@ -81,7 +81,7 @@ def first_steps(transport: str) -> None:
     assert "its health check failed" in serving
     assert "m1.ok: No such file" in serving
     assert re.search(r"^m2 +quiet ", log(1), re.MULTILINE)
-    assert "m2 was removed because its process had ended" in log(1)
+    assert re.search(r"m2 does not serve: it was removed .* ago, because its process ended", log(1))
 
     if transport == "quic":
         assert start(1, certificates.replace("h3;", "h3 h4;")).wait(DEADLINE) == 0

@@ -138,6 +138,7 @@ impl Health {
             history,
             replica,
             last_voters,
+            left_voters: &BTreeMap::new(),
             peers: &PeerReport::default(),
             status: None,
             refusal: None,

@@ -14,6 +14,12 @@ pub(crate) fn read_text(file: &Path) -> io::Result<String> {
     gms_text::read(file, limits::TEXT)
 }
 
+/// Whether `file` lies directly in `dir`. Neither needs to exist.
+pub(crate) fn is_in(file: &Path, dir: &Path) -> bool {
+    let (Ok(file), Ok(dir)) = (std::path::absolute(file), std::path::absolute(dir)) else { return false };
+    file.parent() == Some(&dir)
+}
+
 pub(crate) fn read_stdin() -> io::Result<String> {
     gms_text::read_from(io::stdin().lock(), limits::TEXT)
 }

@@ -11,6 +11,7 @@ mod explain;
 mod file;
 mod jobs;
 mod line;
+mod present;
 mod refusals;
 mod roster;
 mod story;
@@ -25,8 +26,9 @@ use gms_core::event::ViewChange;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use absences::Tracker;
-pub(crate) use explain::{Now, explain};
+pub(crate) use explain::explain;
 pub(crate) use file::open;
+pub(crate) use present::Now;
 
 use crate::sink::{LineSink, Lines as _};
 
@@ -146,6 +148,7 @@ impl Archive {
                 }
                 return memory.take_view(view);
             }
+            None if gms_api::internal::is_passing_refusal(&event.kind) => return,
             None if subject(&event.kind).is_some() || is_own(&event.kind) => {
                 Record::Other(Arc::new(event.clone()))
             }
@@ -276,6 +279,11 @@ impl Archive {
     /// The member that last voted at each seed.
     pub(crate) fn last_voters(&self) -> BTreeMap<String, String> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.seats.clone()
+    }
+
+    /// The voters that have left as planned, by seed, each with the Unix time in milliseconds.
+    pub(crate) fn left_voters(&self) -> BTreeMap<String, (String, u64)> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).roster.left.clone()
     }
 
     fn give_up(&self, member: &str, at: &str, by: &str, text: String) {

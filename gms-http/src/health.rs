@@ -18,6 +18,7 @@ impl App {
         let mut local = self.present_state().await?;
         local.lost = self.archive.lost();
         local.last_voters = self.archive.last_voters();
+        local.left_voters = self.archive.left_voters();
         let is_missing = |name: &&String| local.view.members.iter().all(|it| it.name != **name);
         let missing_voters: Vec<_> = local.last_voters.values().filter(is_missing).collect();
         local.history = self.archive.turnover(&local.history_matters_since(), &missing_voters);

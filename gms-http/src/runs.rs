@@ -323,7 +323,7 @@ fn unreachable(name: &str, error: AskError) -> Problem {
     };
     let why = match error {
         AskError::NoSuchMember => "it is down: try again when it is back".into(),
-        error => format!("{error}: ask that member itself with --at"),
+        error => format!("{error}: ask on that member's host"),
     };
     let detail = format!("the output is on {name}, but {why}");
     Problem::new(status, detail).with_code("host_unreachable")

@@ -432,7 +432,7 @@ fn the_past_is_told_in_the_wanted_length() {
     let (status, detail) = running.detail("GET /v1/explain/m3", "", "");
     assert_eq!((status, detail.starts_with("m1 has never seen a member \"m3\"")), (404, true), "{detail}");
     let (status, story) = running.ask("GET /v1/explain/m%202", "", "");
-    assert_eq!((status, story.contains("m 2 is a member since view 1.")), (200, true), "{story}");
+    assert_eq!((status, story.contains("m 2 serves. It is a member since view 1.")), (200, true), "{story}");
 }
 
 #[test]

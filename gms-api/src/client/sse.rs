@@ -22,15 +22,17 @@ pub(super) struct Parser {
 impl Parser {
     /// Takes bytes and returns the events that they complete; `None` if this is no event stream.
     pub(super) fn take(&mut self, bytes: &[u8]) -> Option<Vec<Message>> {
-        self.buffer.extend_from_slice(bytes);
-        if self.buffer.len() + self.message.data.len() > EVENT_BYTES_MAX {
+        if self.buffer.len() + bytes.len() + self.message.data.len() > EVENT_BYTES_MAX {
             return None;
         }
         let mut whole = Vec::new();
-        while let Some(end) = self.buffer.iter().position(|b| *b == b'\n') {
-            let line: Vec<u8> = self.buffer.drain(..=end).collect();
-            let line = String::from_utf8_lossy(&line);
-            self.take_line(line.trim_end_matches(['\r', '\n']), &mut whole);
+        // The buffer has no line end, so search only the new bytes.
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.buffer.extend_from_slice(piece);
+            if piece.ends_with(b"\n") {
+                let line = std::mem::take(&mut self.buffer);
+                self.take_line(String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']), &mut whole);
+            }
         }
         Some(whole)
     }
@@ -69,5 +71,13 @@ mod tests {
         assert_eq!(parser.take(b"ent: paused\ndata: {\"a\":"), Some(vec![]));
         let expected = Message { id: Some("7".into()), data: "{\"a\":1}".into() };
         assert_eq!(parser.take(b"1}\n\nid: 8\n"), Some(vec![expected]));
+    }
+
+    /// This would take hours if each piece made the parser search the whole line again.
+    #[test]
+    fn an_endless_line_in_small_pieces_is_refused() {
+        let mut parser = Parser::default();
+        let taken = std::iter::repeat_with(|| parser.take(&[b'x'; 256])).take_while(Option::is_some).count();
+        assert_eq!(taken, EVENT_BYTES_MAX / 256);
     }
 }

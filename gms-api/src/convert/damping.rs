@@ -20,7 +20,10 @@ pub fn damped(status: &Status) -> impl Iterator<Item = &Member> {
 pub fn explain_damping<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Warning> {
     let mut names = Vec::from_iter(members.map(|member| member.name.clone()));
     names.sort_unstable();
-    let next = format!("gms why {}; damping ends by itself, and gms jobs move overrides it", names.first()?);
+    let next = format!(
+        "gms why {}; damping ends by itself, and gms jobs move overrides it",
+        gms_text::argument(names.first()?)
+    );
     let named = some(names.iter().cloned());
     let what = if names.len() == 1 {
         format!("{named} is damped after repeated removals, so it takes no work from a steady owner for now.")

@@ -9,6 +9,7 @@ use gms_core::event::{
     Subject, ViewChange, advice,
 };
 use gms_core::evidence::{self, Verdict};
+use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, new_check_result, records_apart_from};
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
 use gms_core::seeds::SeedName;
@@ -197,10 +198,21 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
 /// The members of `view` that had other tags `before`.
 pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
     let Some(before) = before else { return Vec::new() };
-    gms_core::internal::records_apart_from(view, before)
-        .filter(|new| before.member(&new.id).is_some_and(|old| old.tags != new.tags))
-        .map(|new| Retagged { member: new.name.clone(), tags: new.tags.iter().cloned().collect() })
-        .collect()
+    let retagged = |new: &Member| {
+        let old = before.member(&new.id).filter(|old| old.tags != new.tags)?;
+        let has_same_own_tags = own_tags(old).eq(own_tags(new));
+        Some(Retagged {
+            member: new.name.clone(),
+            tags: new.tags.iter().cloned().collect(),
+            check_passes: new_check_result(old, new).filter(|_| has_same_own_tags),
+        })
+    };
+    records_apart_from(view, before).filter_map(retagged).collect()
+}
+
+/// The tags of a member, without those of its health check.
+fn own_tags(member: &Member) -> impl Iterator<Item = &(String, String)> {
+    member.tags.iter().filter(|(key, _)| key != HEALTH_TAG && key != UNCHECKED_TAG)
 }
 
 fn excluded(view: u64, cause: &ExclusionCause, names: &Names) -> Kind {

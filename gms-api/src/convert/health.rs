@@ -13,7 +13,7 @@ use gms_core::roles::{Failover, Majority};
 use gms_core::transport::CertificateStatus;
 
 use super::authorities::Authorities;
-use super::jobs::owners_by;
+use super::jobs::{add_lone_candidates, owners_by};
 use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
 use super::{damping, outsiders, replicas, variant_name};
@@ -56,6 +56,8 @@ pub struct LocalState {
     pub lost: Vec<String>,
     /// The member that last voted at each seed, unless it left as planned.
     pub last_voters: BTreeMap<String, String>,
+    /// The voters that have left as planned, by seed, each with the Unix time in milliseconds.
+    pub left_voters: BTreeMap<String, (String, u64)>,
     /// Why it was last refused, while it waits to join.
     pub refusal: Option<JoinRefusal>,
     /// The fingerprints of its cluster keys. It sends with the first.
@@ -81,6 +83,7 @@ impl LocalState {
             history: History::default(),
             lost: Vec::new(),
             last_voters: BTreeMap::new(),
+            left_voters: BTreeMap::new(),
             refusal: None,
             keys: Vec::new(),
             delays: None,
@@ -162,7 +165,8 @@ impl LocalState {
         view.notes.extend(damping::note(&self.status));
         view.notes.extend(found.notes);
         view.notes.extend(found.unchecked);
-        let roles = owners_by(&self.status, &failover, self.now_ms);
+        let mut roles = owners_by(&self.status, &failover, self.now_ms);
+        add_lone_candidates(&self.status, &mut roles);
         // Without contact, the member knows only its own delays, and not yet the longest one.
         let timeout_advice = if self.status.is_stale() { None } else { TimeoutAdvice::of(&found.delays) };
         view.notes.extend(timeout_advice.as_ref().and_then(|it| it.note(self.status.timing.member_timeout)));
@@ -190,6 +194,7 @@ impl LocalState {
             history,
             replica,
             last_voters,
+            left_voters: &self.left_voters,
             peers: &self.peers,
             status: Some(&self.status),
             refusal: self.refusal.as_ref(),

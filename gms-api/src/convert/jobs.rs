@@ -15,7 +15,6 @@ use gms_core::view::View;
 
 pub use changes::{job_changes, missed_times};
 pub use problems::RUNS_AS;
-pub(super) use words::argument;
 
 use super::variant_name;
 use crate::values::Unknown;
@@ -69,6 +68,18 @@ pub fn open_run(mark: &RoleMark) -> Option<PastRun> {
         outcome: PastRun::RUNNING.into(),
         ..PastRun::default()
     })
+}
+
+/// Adds the candidates of the jobs that depend on one host, which show why. A group's first shard stands for all.
+pub(super) fn add_lone_candidates(status: &Status, roles: &mut Roles) {
+    let Some(view) = status.view.as_deref() else { return };
+    let mut groups = std::collections::BTreeSet::new();
+    for role in &mut roles.roles {
+        let is_repeated = role.shard_of.clone().is_some_and(|group| !groups.insert(group));
+        if !is_repeated && role.job.as_ref().is_some_and(|job| job.only_host.is_some()) {
+            add_candidates(view, role);
+        }
+    }
 }
 
 fn add_candidates(view: &View, role: &mut Role) {

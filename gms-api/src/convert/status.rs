@@ -10,8 +10,8 @@ use gms_core::internal::{Service, plain_name, shown_seat};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
+use gms_text::argument;
 
-use super::jobs::argument;
 use super::{micros, replicas, variant_name};
 use crate::values::some;
 use crate::values::{Unknown, whole_millis};

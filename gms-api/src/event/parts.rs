@@ -114,10 +114,16 @@ pub struct Retagged {
     /// All tags that it has now.
     #[schema(value_type = std::collections::BTreeMap<String, String>)]
     pub tags: Tags,
+    /// Whether its health check passes. Present if that result is the only change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_passes: Option<bool>,
 }
 
 impl std::fmt::Display for Retagged {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(passes) = self.check_passes {
+            return f.write_str(&gms_core::internal::check_result(&self.member, passes));
+        }
         write!(f, "{} now has {} tags", self.member, if self.tags.is_empty() { "no" } else { "the" })?;
         self.tags.iter().try_for_each(|(key, value)| write!(f, " {key}={value}"))
     }

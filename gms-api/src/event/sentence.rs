@@ -1,5 +1,6 @@
 //! One sentence for each event.
 
+use gms_core::event::JoinRefusal;
 use gms_core::internal;
 use gms_core::roles::label;
 
@@ -78,6 +79,12 @@ impl EventKind {
             Self::Unknown => "unknown event".into(),
         })
     }
+}
+
+/// Whether the member has turned a joiner away only because it lacks a majority itself. People need
+/// not read that: each new cluster does it for a moment, and a lasting isolation has its own event.
+pub fn is_passing_refusal(event: &EventKind) -> bool {
+    matches!(event, EventKind::JoinerRefused { reason, .. } if *reason == JoinRefusal::Isolated.to_string())
 }
 
 /// Escapes control characters, because names and reasons come from other hosts.
@@ -170,7 +177,8 @@ fn quorum(how: &str, seeds: &QuorumChange) -> String {
         + &listed("unreachable", unreachable)
 }
 
-const fn excluded(cause: &ExclusionCause) -> &'static str {
+/// Says why a member is out of its cluster, where no evidence or operator does.
+pub const fn excluded(cause: &ExclusionCause) -> &'static str {
     match cause {
         ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
         ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",

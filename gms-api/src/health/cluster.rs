@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use gms_core::internal::{FLAPS_WITHIN, ONE_LIST, PeerReport, align};
 pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
+use gms_text::argument;
 use jiff::Timestamp;
 
+use super::NAMED_MAX;
 use crate::members::WITHHOLDS;
 use crate::values::some;
 use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, View, Warning};
@@ -58,29 +60,16 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
             problem(
                 "excluded",
                 format!("{me} was removed from the cluster. It joins again {when}."),
-                &format!("gms why {me}; then wait, or restart it"),
+                &format!("gms why {}; then wait, or restart it", argument(me)),
             );
-        }
-        // `Resting` is the wait before a new cluster may act. It is stale until former members follow.
-        State::Resting if view.stale == Some(true) => {
-            problem(
-                "cluster_starting",
-                format!("{me} {WITHHOLDS}. Its followers keep their last list."),
-                "gms wait",
-            );
-            return false;
         }
         State::Resting => {
-            let left = view.rest_left_ms.div_ceil(1000);
-            problem(
-                "cluster_starting",
-                format!("The cluster is new. Its members may act in {left} s."),
-                "gms wait",
-            );
+            let (what, next) = resting(view);
+            problem("cluster_starting", what, &next);
             return false;
         }
         State::Leaving => {
-            problem("leaving", format!("{me} is leaving."), "ask another member with --at");
+            problem("leaving", format!("{me} is leaving."), "run gms status on another host");
             return false;
         }
         State::Member if view.quorum.reachable < view.quorum.needed => problem(
@@ -96,6 +85,22 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
         ),
     }
     true
+}
+
+/// Says why a member in contact with a majority may not act yet, and what to do.
+fn resting(view: &View) -> (String, String) {
+    let me = &view.me;
+    // A new cluster's list is stale until former members follow.
+    if view.stale == Some(true) {
+        return (format!("{me} {WITHHOLDS}. Its followers keep their last list."), "gms wait".into());
+    }
+    match view.rest_left_ms.div_ceil(1000) {
+        0 => (
+            format!("{me} has joined, and waits for the voters to confirm that they hear it."),
+            format!("gms wait; if this lasts, {}", check_ports("the voters", me)),
+        ),
+        left => (format!("The cluster is new. Its members may act in {left} s."), "gms wait".into()),
+    }
 }
 
 /// Adds a problem for each fixed voter (seed) that is out of contact, unless it only waits for a cluster.
@@ -218,8 +223,7 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
     // A replica's name never returns, so its failure is only a note.
     if view.voters.is_none() {
         for (name, ago) in failed(view, history, now_ms) {
-            let ago = if ago < 60 { format!("{ago} s") } else { format!("{} min", ago / 60) };
-            problems.push(missing_member(name, &format!("{ago} ago")));
+            problems.push(missing_member(name, &format!("{} ago", age(ago))));
         }
     }
 }
@@ -229,7 +233,20 @@ pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<
     not_back(view, history, now_ms, |past| &past.changes.crashed)
 }
 
-/// The same for those that were gone when this member joined again. No majority may have seen them fail.
+/// Returns a line for each of the last members that have failed lately and are not back.
+pub fn recent_removals(view: &View, history: &History, now_ms: u64) -> Vec<String> {
+    let failed = failed(view, history, now_ms);
+    let line = |&(name, ago): &(&str, u64)| {
+        format!("{name} was removed {} ago (gms why {})", age(ago), argument(name))
+    };
+    failed[failed.len().saturating_sub(NAMED_MAX)..].iter().map(line).collect()
+}
+
+fn age(seconds: u64) -> String {
+    if seconds < 60 { format!("{seconds} s") } else { format!("{} min", seconds / 60) }
+}
+
+/// The same as [`failed`] for those that were gone when this member joined again. No majority may have seen them fail.
 pub(super) fn vanished<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<(&'a str, u64)> {
     not_back(view, history, now_ms, |past| {
         if past.changes.joined.contains(&past.me) { past.changes.gone.as_slice() } else { &[] }
@@ -261,8 +278,14 @@ fn not_back<'a>(
 }
 
 pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
-    let next =
-        format!("gms why {name}; then start it, or give it up with gms remove {name} --reason retired");
+    let word = argument(name);
+    // No flag may follow the `--` before such a name.
+    let removal = if name.starts_with('-') {
+        format!("--reason retired {word}")
+    } else {
+        format!("{word} --reason retired")
+    };
+    let next = format!("gms why {word}; then start it, or give it up with gms remove {removal}");
     Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next).about([name])
 }
 
@@ -326,7 +349,7 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
         }
         if member.status != MemberStatus::Alive {
             let next = if has_majority(view) {
-                format!("wait for the result, which gms why {name} explains")
+                format!("wait for the result, which gms why {} explains", argument(name))
             } else {
                 format!("first restore contact with a majority of the voters, which alone can remove {name}")
             };

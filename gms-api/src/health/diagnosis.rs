@@ -14,7 +14,7 @@ mod jobs;
 mod joining;
 mod majority;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::event::{JoinRefusal, Status};
 use gms_core::internal::{PeerReport, ReplicaReport};
@@ -24,7 +24,7 @@ use utoipa::ToSchema;
 
 use super::{Health, NAMED_MAX};
 use crate::values::some;
-use crate::{History, Member, Roles, Seed, Seeds, Service, View, Warning};
+use crate::{Candidate, History, Member, Roles, Seed, Seeds, Service, View, Warning};
 
 /// A verdict as people read it. Its wording may change in any release.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
@@ -68,6 +68,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) peers: &'a PeerReport,
     /// The member that last voted at each seed.
     pub(crate) last_voters: &'a BTreeMap<String, String>,
+    /// The voters that have left as planned, by seed, each with the Unix time in milliseconds.
+    pub(crate) left_voters: &'a BTreeMap<String, (String, u64)>,
     /// Absent if `gms` judges an older member by its answers.
     pub(crate) status: Option<&'a Status>,
     /// Why the member was last refused, while it waits to join.
@@ -211,13 +213,20 @@ fn one_host(health: &Health, facts: Option<&Facts<'_>>) -> Vec<String> {
     let mut jobs = BTreeMap::<_, Vec<_>>::new();
     for (job, host) in &health.one_host {
         let is_relayed = facts.is_some_and(|it| it.only_relays(host, job));
-        jobs.entry((host, is_relayed)).or_default().push(label(job).into_owned());
+        let namesakes = facts.and_then(|it| it.namesakes(host, job));
+        jobs.entry((host, is_relayed, namesakes)).or_default().push(label(job).into_owned());
     }
-    let phrase = |((host, is_relayed), jobs): (_, Vec<String>)| match some(jobs.into_iter()) {
-        jobs if is_relayed => {
+    let phrase = |((host, is_relayed, namesakes), jobs): ((_, _, Option<String>), Vec<String>)| match (
+        some(jobs.into_iter()),
+        namesakes,
+    ) {
+        (jobs, _) if is_relayed => {
             format!("{jobs} would stop with {host}, unless the clients run elsewhere and know another member")
         }
-        jobs => format!("only {host} can run {jobs}"),
+        (jobs, Some(members)) => {
+            format!("only {host} can run {jobs}, because the clients of {members} all have that host name")
+        }
+        (jobs, None) => format!("only {host} can run {jobs}"),
     };
     jobs.into_iter().map(phrase).collect()
 }
@@ -245,10 +254,22 @@ impl Facts<'_> {
     /// Whether the member `host` serves the job only to clients on other hosts, which may change members.
     fn only_relays(&self, host: &str, job: &str) -> bool {
         let addr = self.member(host).and_then(|it| it.addr.parse::<std::net::SocketAddr>().ok());
-        let role = self.roles.roles.iter().find(|it| it.shard_of.as_ref().unwrap_or(&it.role) == job);
-        let mut candidates = role.into_iter().flat_map(|it| &it.job).flat_map(|it| &it.candidates);
         addr.is_some_and(|it| !it.ip().is_loopback())
-            && candidates.all(|it| it.member == host && it.name != host)
+            && self.candidates(job).iter().all(|it| it.member == host && it.name != host)
+    }
+
+    /// Names the job's members, if there are several whose clients all call their host `host`. Cloned
+    /// machines look like that.
+    fn namesakes(&self, host: &str, job: &str) -> Option<String> {
+        let (candidates, via) = (self.candidates(job), format!("{host} via "));
+        let clients = candidates.iter().filter(|it| it.name.starts_with(&via));
+        let members: BTreeSet<_> = clients.map(|it| it.member.clone()).collect();
+        (members.len() > 1).then(|| some(members.into_iter()))
+    }
+
+    fn candidates(&self, job: &str) -> &[Candidate] {
+        let role = self.roles.roles.iter().find(|it| it.shard_of.as_ref().unwrap_or(&it.role) == job);
+        role.and_then(|it| it.job.as_ref()).map_or(&[], |it| &it.candidates)
     }
 }
 
@@ -267,11 +288,11 @@ impl Warning {
     }
 }
 
-/// A time in whole units: `14 s`, `3 min`.
+/// A time in whole units: `14 s`, `3 min`, `5 h`.
 fn span(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
-        seconds => format!("{} min", seconds / 60),
+        _ => gms_text::millis(ms),
     }
 }
 

@@ -63,7 +63,10 @@ pub(crate) fn problems(view: &View, history: &History, now_ms: u64) -> Vec<Warni
              This clears once it has stayed for {needed} s."
         );
         // Other members know their own report of this problem by these words, also in older releases.
-        let next = format!("gms why {name}; then run gms doctor on its host, and repair what that finds");
+        let next = format!(
+            "gms why {}; then run gms doctor on its host, and repair what that finds",
+            gms_text::argument(&name)
+        );
         Warning::new("member_flapping", what, next).about([name])
     };
     members(view, history, now_ms).into_iter().map(problem).collect()

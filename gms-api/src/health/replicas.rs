@@ -6,7 +6,7 @@
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
 //! voters are merely cut off. The core words that advice, so that the log says the same.
 
-use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait, align};
+use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait};
 use gms_core::member::Member;
 use gms_core::seeds::SeedName;
 
@@ -68,10 +68,6 @@ pub(crate) fn explain_wait(
 ) {
     let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
     let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
-    let next = match (wait, report.misfits.first()) {
-        (Wait::Mismatch(_), Some((_, answer))) => Some(align(&answer.to_string()).into()),
-        _ => next,
-    };
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
     // The replica waits for a bootstrap, which is a problem of its own. Other waits replace the first problem.
@@ -140,7 +136,7 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
 pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> impl Iterator<Item = Warning> {
     let note = |lost: Vec<(&str, u64)>, how: &str| {
         let names: Vec<_> = lost.iter().rev().take(NAMED_MAX).map(|(name, _)| *name).collect();
-        let next = format!("if you did not expect that, see gms why {}", names.first()?);
+        let next = format!("if you did not expect that, see gms why {}", gms_text::argument(names.first()?));
         let more = if lost.len() > NAMED_MAX { " and others" } else { "" };
         let what = format!("{}{more} {how} within the last hour.", names.join(", "));
         Some(Warning::new("member_missing", what, next))

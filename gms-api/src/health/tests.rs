@@ -199,6 +199,22 @@ fn a_member_does_not_run_its_clients_jobs() {
 }
 
 #[test]
+fn advice_quotes_a_name_for_the_shell() {
+    let next = |name| cluster::missing_member(name, "1 s ago").next;
+    assert!(next("web 1").starts_with("gms why 'web 1';"));
+    assert!(next("web 1").ends_with("gms remove 'web 1' --reason retired"));
+    assert!(next("-x").ends_with("gms remove --reason retired -- -x"));
+}
+
+#[test]
+fn a_shared_host_name_is_named_as_the_cause() {
+    let candidates = ["a", "b"].map(|member| json!({ "name": format!("vm via {member}"), "member": member }));
+    let job = json!({ "role": "web", "job": { "only_host": "vm", "candidates": candidates } });
+    let said = "only vm can run web, because the clients of a, b all have that host name";
+    assert_eq!(with_roles(view("member"), seeds(), json!([job])).to_diagnosis().one_host, [said]);
+}
+
+#[test]
 fn the_role_of_a_crontab_is_no_job() {
     let roles = json!([{ "role": "backup", "state": "owned" }, { "role": "crontab:jobs", "state": "owned" }]);
     assert_eq!(with_roles(view("member"), seeds(), roles).jobs.values().sum::<usize>(), 1);

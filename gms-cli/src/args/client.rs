@@ -214,12 +214,18 @@ pub(crate) struct RemoveArgs {
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum StatusFilter {
-    /// Not suspected; this includes the four that follow
+    /// Not suspected; this includes the six that follow
     Alive,
     /// It has stopped answering, or has a bad link: an early warning
     Quiet,
+    /// It is quiet because its link loses too many packets
+    #[value(alias = "bad_link")]
+    #[strum(serialize = "bad-link")]
+    BadLink,
     /// It hands its work over, after `gms drain`
     Draining,
+    /// It is shutting down
+    Leaving,
     /// Its health check fails
     Failing,
     /// Its health check has no result yet
@@ -228,4 +234,6 @@ pub(crate) enum StatusFilter {
     Suspect,
     /// It is being checked
     Checking,
+    /// The member you ask has no majority, and does not hear this one
+    Unknown,
 }

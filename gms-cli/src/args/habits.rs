@@ -9,13 +9,16 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Foreign flags, our flag, and what follows it in the tip.
-const HABITS: [(&[&str], &str, &str); 10] = [
+const HABITS: [(&[&str], &str, &str); 13] = [
     (&["--format", "--output", "-o"], "json", ""),
     (&["--event-handler"], "on-event", " PROGRAM"),
     (&["--node", "--node-name"], "name", " NAME"),
     (&["--retry-join", "--start-join", "--seed", "--seeds", "--peers"], "join", " HOST:PORT,…"),
     (&["--encrypt", "--keyring-file"], "key", " FILE"),
     (&["--data-dir", "--snapshot"], "state-dir", " DIR"),
+    (&["--health-check", "--healthcheck"], "health-cmd", " COMMAND"),
+    (&["--health-check", "--healthcheck"], "member-health-cmd", " COMMAND"),
+    (&["--timeout"], "member-timeout", " DURATION"),
     (&["--log-level"], "log", " LEVEL"),
     (&["--selector", "-l"], "tag", " KEY=VALUE"),
     (&["--rpc-addr", "--http-addr"], "http", " IP:PORT"),
@@ -47,7 +50,7 @@ pub(super) fn suggest(mut error: clap::Error, root: &Command, args: &[OsString])
     let is_first = args.get(1).is_some_and(|first| first == typed.as_str());
     let tip = match COMMANDS.iter().find(|(foreign, _)| is_first && foreign.contains(&typed.as_str())) {
         Some((_, ours)) => Some(format!("write gms {ours}")),
-        None => our_flag(&typed, command).map(|(flag, value)| format!("write --{flag}{value}")),
+        None => flag_tip(&typed, command, args),
     };
     let mut guesses = match error.remove(guessed) {
         Some(ContextValue::String(guess)) => vec![guess],
@@ -68,9 +71,29 @@ pub(super) fn suggest(mut error: clap::Error, root: &Command, args: &[OsString])
     error
 }
 
-/// Returns the command's form of a foreign flag, and what follows it in a tip.
-pub(super) fn our_flag(typed: &str, command: &Command) -> Option<(&'static str, &'static str)> {
-    let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
+/// Returns the tip for a foreign flag, or for one of ours with a single dash.
+fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String> {
+    let has = |flag: &str| {
+        let mut all = command.get_arguments();
+        all.any(|arg| {
+            arg.get_long() == Some(flag) || arg.get_all_aliases().is_some_and(|it| it.contains(&flag))
+        })
+    };
+    let tip = |typed: &str| our_flag(typed, has).map(|(flag, value)| format!("write --{flag}{value}"));
+    if typed.len() != 2 || !typed.starts_with('-') {
+        return tip(typed);
+    }
+    // Serf writes `-join`, of which clap reports only `-j`.
+    let word =
+        args.iter().filter_map(|arg| arg.to_str()?.split('=').next()).find(|it| it.starts_with(typed))?;
+    if has(&word[1..]) {
+        return Some(format!("write -{word}, with two dashes"));
+    }
+    tip(&format!("-{word}")).or_else(|| tip(typed))
+}
+
+/// Returns our form of a foreign flag among those that a command `has`, and what follows it in a tip.
+pub(super) fn our_flag(typed: &str, has: impl Fn(&str) -> bool) -> Option<(&'static str, &'static str)> {
     let habit = HABITS.iter().find(|(foreign, flag, _)| foreign.contains(&typed) && has(flag));
     habit.map(|&(_, flag, value)| (flag, value))
 }

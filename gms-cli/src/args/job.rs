@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, value_parser};
+use gms_text::limits;
 use jiff::tz::TimeZone;
 
 use super::values;
@@ -147,13 +148,27 @@ pub(super) fn some_time(text: &str) -> Result<Duration, String> {
 }
 
 fn shell_command(text: &str) -> Result<String, String> {
-    if text.trim().is_empty() {
-        Err("an empty check would always pass: write a command".into())
-    } else {
-        Ok(text.into())
-    }
+    command(text, "an empty check would always pass")
 }
 
 pub(super) fn notice_command(text: &str) -> Result<String, String> {
-    shell_command(text).map_err(|_| "an empty command would tell nobody: write a command".into())
+    command(text, "an empty command would tell nobody")
+}
+
+fn command(text: &str, if_empty: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        return Err(format!("{if_empty}: write a command"));
+    }
+    check_length(text).map(|()| text.into())
+}
+
+/// Refuses a text that no program can get as one argument or variable.
+pub(crate) fn check_length(text: &str) -> Result<(), String> {
+    if (text.len() as u64) < limits::ARGUMENT {
+        return Ok(());
+    }
+    let limit = limits::display(limits::ARGUMENT);
+    Err(format!(
+        "Linux starts no program with an argument or variable of {limit} or more: put it into a file"
+    ))
 }

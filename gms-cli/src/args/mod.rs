@@ -38,7 +38,7 @@ pub(crate) use config::{ConfigArgs, ConfigCommand, ConfigFileArgs};
 pub(crate) use cron::{CronArgs, JobOptions};
 pub(crate) use demo::{DemoArgs, Fault};
 pub(crate) use diagram::DiagramArgs;
-pub(crate) use job::{AttemptArgs, HealthArgs};
+pub(crate) use job::{AttemptArgs, HealthArgs, check_length};
 pub(crate) use keys::{KeyArgs, KeyCommand, KeygenArgs};
 pub(crate) use lead::{GuardArgs, LeadArgs};
 pub(crate) use lock::LockArgs;

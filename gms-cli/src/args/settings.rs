@@ -270,7 +270,8 @@ fn unknown(key: &str, run: &Command) -> String {
     let typed = key.to_lowercase().replace('_', "-");
     let likely = known(run).filter_map(|arg| arg.get_long()).filter(|flag| habits::is_likely(&typed, flag));
     let nearest = likely.min_by_key(|flag| strsim::damerau_levenshtein(&typed, flag));
-    let meant = habits::our_flag(&format!("--{typed}"), run).map(|(flag, _)| flag).or(nearest);
+    let has = |flag: &str| known(run).any(|arg| arg.get_long() == Some(flag));
+    let meant = habits::our_flag(&format!("--{typed}"), has).map(|(flag, _)| flag).or(nearest);
     let guess = meant.map(|flag| format!("did you mean {}? ", flag.replace('-', "_"))).unwrap_or_default();
     format!("there is no setting {key:?}: {guess}`gms config init` shows all")
 }

@@ -1,7 +1,7 @@
 //! `gms certs`: a CA and certificates of members, for QUIC.
 
 use std::fs::OpenOptions;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -39,6 +39,9 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
                 output::warn(&warning);
             }
             write(out, name, &made)?;
+            if std::io::stdout().is_terminal() {
+                output::one_line(&flags_for(&out.join(name), &ca_file, cluster))?;
+            }
         }
         CertsCommand::Status { json, at } => {
             let certificates = remote::reader(at)?.ask(Client::certificates)?;
@@ -46,6 +49,16 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
         }
     }
     Ok(Code::Success)
+}
+
+/// Says how a member uses the new files, whose path without the extension is `stem`.
+fn flags_for(stem: &Path, ca: &Path, cluster: &str) -> String {
+    let files = [stem.with_added_extension("pem"), stem.with_added_extension("key"), ca.into()];
+    let [cert, key, ca] = files.map(|file| gms_text::argument(&file.to_string_lossy()));
+    let cluster = gms_text::argument(cluster);
+    format!(
+        "start the member with --transport quic --cluster {cluster} --tls-cert {cert} --tls-key {key} --tls-ca {ca}"
+    )
 }
 
 /// Returns a warning if the CA does not cover the new certificate's lifetime.

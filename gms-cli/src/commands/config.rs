@@ -115,12 +115,12 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
         if is_service && let Some((why, next)) = take_private_files(&mut args, &mut http_ca) {
             output::warn(&format!("{why}: to check that too, {next}"));
         }
-        // systemd creates the state directory at the service's first start.
-        let state_dir = Path::new(package::STATE_DIR);
-        if is_service && !state_dir.exists() {
+        // The member creates its state directory, and systemd the service's.
+        let service_dir = is_service.then(|| PathBuf::from(package::STATE_DIR));
+        for dir in args.member.state_dir.iter().chain(&service_dir).filter(|dir| !dir.exists()) {
             for file in [&mut args.outside.history_file, &mut args.outside.trace, &mut args.member.token_file]
             {
-                file.take_if(|file| file.parent() == Some(state_dir));
+                file.take_if(|file| crate::files::is_in(file, dir));
             }
         }
         let mut host_mistakes = named_files::check(&args, http_ca.as_ref());

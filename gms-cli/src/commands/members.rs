@@ -11,11 +11,12 @@ mod selection;
 use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
-use gms_api::client::{Client, Error, ErrorKind, MemberWatch};
-use gms_api::internal::{ChangeSignal, FORMING, current_list};
+use gms_api::client::{Blocking, Client, Error, ErrorKind, MemberWatch};
+use gms_api::internal::{ChangeSignal, FORMING, current_list, recent_removals};
 use gms_api::{Member, MemberList, View};
 use gms_core::clock;
 
+use super::status::VIEWS;
 use super::watch::watch;
 use crate::args::{MembersArgs, StatusFilter};
 use crate::exit::{Code, Failure};
@@ -49,7 +50,7 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     }
     if !args.list.watch {
         let view = member.ask(async |client| settled_view(client, args).await)?;
-        output::line(&text(args, &view)?)?;
+        output::line(&(text(args, &view)? + &removals(&member, args, &view)))?;
         if args.list.status == Some(StatusFilter::Alive)
             && !(json || args.skip_quiet)
             && select(args, &view.members, &Recent::default()).iter().any(|it| it.quiet == Some(true))
@@ -84,7 +85,7 @@ fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
     let tags: Vec<_> = args.tag.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     if args.serving {
         client.watch_serving(&tags)
-    } else if args.list.status.is_some_and(|status| status != StatusFilter::Quiet) {
+    } else if !matches!(args.list.status, None | Some(StatusFilter::Quiet | StatusFilter::BadLink)) {
         // A cut-off member's stale list marks no suspects, so filtering by status needs a current list.
         client.watch_members()
     } else {
@@ -141,18 +142,32 @@ async fn best_view(client: &Client) -> Result<View, Error> {
 
 /// Formats the selected members. Fails where an empty list would only mean that they are unknown.
 fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
-    let members = select(args, &view.members, &Recent::default());
+    // The filters go by what is printed.
+    let all = if args.list.json { view.members.clone() } else { as_heard(view, &view.members) };
+    let members = select(args, &all, &Recent::default());
     let why = match current_list(view) {
         Err(why) if view.members.is_empty() || view.state == gms_api::State::Resting => why,
         Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
         _ => {
-            let table = |members: &[Member], paint| {
-                members_table(&as_heard(view, members), paint) + &stale_note(view.stale, paint)
-            };
+            let table =
+                |members: &[Member], paint| members_table(members, paint) + &stale_note(view.stale, paint);
             return Ok(show(members.as_slice(), args.list.json, table));
         }
     };
     Err(Failure { code: Code::Isolated, sentence: gms_text::escape(&why).into_owned() })
+}
+
+/// Lines for beneath the whole table on a terminal. Without them, a dead host would just be missing.
+fn removals(member: &Blocking, args: &MembersArgs, view: &View) -> String {
+    let has_filter = !args.tag.is_empty() || args.list.name.is_some() || args.list.status.is_some();
+    if has_filter || args.list.json || !std::io::stdout().is_terminal() || current_list(view).is_err() {
+        return String::new();
+    }
+    // The table is right without them.
+    let history = member.ask(async |client| client.history(VIEWS, 0).await).unwrap_or_default();
+    let lines = recent_removals(view, &history, clock::unix_us() / 1000);
+    let lines: String = lines.iter().map(|line| format!("\n{}", gms_text::escape(line))).collect();
+    if lines.is_empty() { lines } else { format!("\n{lines}") }
 }
 
 /// Whether the wanted members may just not have joined a new cluster yet.

@@ -2,14 +2,17 @@
 //!
 //! The API calls a job a *role*.
 
-use gms_api::History;
+use std::collections::BTreeSet;
+
 use gms_api::client::{Error, ErrorKind};
+use gms_api::{Absence, History, PastView};
+use serde::Serialize;
 
 use super::roles::job_failure;
 use super::status::VIEWS;
 use crate::args::{HistoryArgs, WhyArgs};
 use crate::exit::{Code, Failure};
-use crate::render::{absences_text, history_text, job_story_text, show, story_text};
+use crate::render::{absences_text, history_text, job_story_text, json, show, story_text};
 use crate::{output, remote};
 
 /// `gms why`: what happened to a member or a job.
@@ -43,15 +46,54 @@ fn is_unknown(error: &Error) -> bool {
 pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     let History { mut views, absences, .. } =
         remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?;
+    if !args.json {
+        drop_good_starts(&mut views);
+    }
     views.retain(|view| {
         let is_wanted = !view.changes.is_routine() || args.all && !view.changes.jobs.is_empty();
         args.json || is_wanted || !view.commands.is_empty() || !view.reunions.is_empty()
     });
-    output::line(&show(&views[views.len().saturating_sub(args.last)..], args.json, history_text))?;
+    let views = &views[views.len().saturating_sub(args.last)..];
+    if args.json {
+        return output::line(&json(&with_absences(views, &absences))).map(|()| Code::Success);
+    }
+    output::line(&show(views, false, history_text))?;
     // They have their own table, so that a flapping link hides no removal.
     let absences = &absences[absences.len().saturating_sub(args.last)..];
-    if !args.json && !absences.is_empty() {
+    if !absences.is_empty() {
         output::line(&show(absences, false, absences_text))?;
     }
     Ok(Code::Success)
+}
+
+/// Removes each member's first passed check, which would double the lines of a deploy.
+fn drop_good_starts(views: &mut [PastView]) {
+    let mut unchecked = BTreeSet::new();
+    for changes in views.iter_mut().map(|view| &mut view.changes) {
+        changes.retagged.retain(|it| {
+            let is_first = it.check_passes.is_some() && unchecked.remove(&it.member);
+            !is_first || it.check_passes == Some(false)
+        });
+        unchecked.extend(changes.joined.iter().cloned());
+    }
+}
+
+/// One entry of `gms history --json`. Scripts expect a list of views, so the absences go inside.
+#[derive(Serialize)]
+struct Entry<'a> {
+    #[serde(flatten)]
+    view: &'a PastView,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    absences: Vec<&'a Absence>,
+}
+
+/// Gives each view the absences that began while it held.
+fn with_absences<'a>(views: &'a [PastView], absences: &'a [Absence]) -> Vec<Entry<'a>> {
+    let mut entries: Vec<_> = views.iter().map(|view| Entry { view, absences: Vec::new() }).collect();
+    for absence in absences {
+        if let Some(entry) = entries.iter_mut().rfind(|it| it.view.at <= absence.at) {
+            entry.absences.push(absence);
+        }
+    }
+    entries
 }

@@ -55,7 +55,7 @@ pub(super) fn ask(member: &Blocking) -> Result<Health, Failure> {
             let (mut view, seeds) = (client.view().await?, client.seeds().await?);
             let (roles, history) = (client.owners().await?, client.history(VIEWS, 0).await?);
             let what = format!("{} is too old to check standbys, disks and certificates.", view.me);
-            view.notes.push(convert::warning("old_member", &what, "upgrade it, or ask another with --at"));
+            view.notes.push(convert::warning("old_member", &what, "upgrade it, or ask on another host"));
             Ok(Health::of(&view, &seeds, &roles, &history, clock::unix_us() / 1000))
         }
         answer => answer,

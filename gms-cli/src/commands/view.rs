@@ -8,13 +8,16 @@ use gms_api::{Member, State, View};
 use super::watch::watch;
 use crate::args::{Listing, ViewArgs};
 use crate::exit::{Code, Failure};
-use crate::render::{member_status, show, view_text};
+use crate::render::{as_heard, member_status, show, status_cell, view_text};
 use crate::{output, remote};
 
 pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
     let args = &args.list;
     let member = remote::reader(&args.at)?;
     let filtered = |mut view: View| {
+        if !args.json {
+            view.members = as_heard(&view, &view.members);
+        }
         view.members.retain(|member| is_selected(args, member));
         show(&view, args.json, view_text)
     };
@@ -43,8 +46,10 @@ async fn cluster_view(client: &Client) -> Result<View, Error> {
 
 pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
     // `--status` matches the table's detailed status, and also the coarser one in JSON, which scripts rely on.
-    args.status
-        .is_none_or(|status| [member.status.as_str(), member_status(member)].contains(&variant_name(status)))
+    let has_status = |word: &str| {
+        word == member.status.as_str() || word == member_status(member) || word == status_cell(member)
+    };
+    args.status.map(variant_name).is_none_or(has_status)
         && args.name.as_ref().is_none_or(|name| name.is_match(&member.name))
 }
 

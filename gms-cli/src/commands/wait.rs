@@ -7,10 +7,13 @@ use gms_core::clock;
 
 use crate::args::{At, WaitArgs};
 use crate::exit::{Code, Failure};
+use crate::render::grade_word;
 use crate::{output, remote};
 
 /// How often the member is asked.
 const PERIOD: Duration = Duration::from_millis(100);
+/// How long the command may outlast its timeout, to say why it gave up.
+const VERDICT_TAKES_MAX: Duration = Duration::from_secs(2);
 
 /// Polls until the conditions hold. A default timeout grows with the cluster's failure-detection timeout.
 pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code, Failure> {
@@ -22,6 +25,7 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
         if has_default_timeout && let Ok(view) = &answer {
             timeout = timeout.max(super::timeout::scaled(args.timeout, view));
         }
+        let has_answered = answer.is_ok();
         let missing = match answer {
             Ok(view) if args.serving => {
                 let missing = missing(&view, args.members, true).or_else(|| not_serving(&view));
@@ -36,10 +40,20 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
         let Some(missing) = missing else { return Ok(Code::Success) };
         if clock::now() + PERIOD >= began + timeout {
             let timeout = humantime::format_duration(timeout);
-            return Err(Failure::fault(format!("not ready after {timeout}: {missing}")));
+            let verdict = if has_answered { verdict(at) } else { None };
+            let verdict = verdict.map_or_else(String::new, |line| format!("\n  {line}"));
+            return Err(Failure::fault(format!("not ready after {timeout}: {missing}{verdict}")));
         }
         std::thread::sleep(PERIOD);
     }
+}
+
+/// Returns the first line of `gms status`, which has the cause.
+fn verdict(at: At) -> Option<String> {
+    let member = remote::first_reader(&At { timeout: VERDICT_TAKES_MAX, ..at }).ok()?;
+    let health = super::status::ask(&member).ok()?;
+    let line = format!("{}: {}", grade_word(&health.health).0, health.to_diagnosis().headline);
+    Some(gms_text::escape(&line).into_owned())
 }
 
 /// Describes the first unmet condition of `--members` and `--ready`, if any.
@@ -69,7 +83,7 @@ fn not_serving(view: &View) -> Option<String> {
     let me = &view.me;
     match view.members.iter().find(|it| it.id == view.id).and_then(|it| it.service.as_ref()) {
         Some(Service::Serving) => None,
-        Some(state) => Some(format!("{me} is {state} (see gms why {me})")),
+        Some(state) => Some(format!("{me} is {state} (see gms why {})", gms_text::argument(me))),
         None => Some(format!("{me} does not say whether it serves: upgrade it to 0.1.7 or later")),
     }
 }

@@ -6,14 +6,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use rustix::process::{Signal, WaitOptions, kill_process_group, waitpgid, waitpid};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, ChildStderr, ChildStdin, Command};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::sleep;
 
 use super::guard::{self, Awaited};
 
-/// How much of a hook's error output is kept.
-const STDERR_BYTES_MAX: u64 = 500;
+/// How much is kept of each stream that a hook prints to.
+const OUTPUT_BYTES_MAX: u64 = 500;
 /// How often to poll for the end of a hook's descendants: of killed ones, and of those that may run on.
 const REAP_KILLED_AGAIN: Duration = Duration::from_millis(20);
 const REAP_LEFTOVERS_AGAIN: Duration = Duration::from_secs(1);
@@ -32,11 +32,25 @@ pub(crate) struct Failed {
     pub(crate) why: String,
     /// `None` if it could not be started, or took too long.
     pub(super) exit_code: Option<i32>,
+    /// The start of a piped stdout.
+    pub(super) stdout: Option<String>,
     /// The start of a piped stderr.
     pub(super) stderr: Option<String>,
 }
 
+/// The start of what a hook has printed.
+#[derive(Default)]
+struct Printed {
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
+}
+
 impl Failed {
+    /// Whether the hook ran and gave its own verdict. A shell exits with 126 or 127 if it can't start a command.
+    pub(super) const fn is_own_verdict(&self) -> bool {
+        !matches!(self.exit_code, None | Some(126 | 127))
+    }
+
     /// Logs what the hook has said, which may be too private for status. Returns why it failed.
     pub(super) fn logged(self, hook: &str, role: &str) -> String {
         if let Some(said) = &self.stderr {
@@ -48,30 +62,38 @@ impl Failed {
 
 impl Hook<'_> {
     pub(crate) async fn run(self, command: &mut Command) -> Result<(), Failed> {
-        let mut stderr = Vec::new();
-        let code = self.exit_code(command, &mut stderr).await;
+        let mut printed = Printed::default();
+        let code = self.exit_code(command, &mut printed).await;
         let why = match &code {
             Ok(Some(0)) => return Ok(()),
             Ok(Some(code)) => format!("exited with code {code}"),
             Ok(None) => format!("did not finish within {}", humantime::format_duration(self.timeout)),
             Err(error) => format!("can't be run ({error})"),
         };
-        let stderr = Some(String::from_utf8_lossy(&stderr).trim().to_owned()).filter(|text| !text.is_empty());
-        Err(Failed { why, exit_code: code.ok().flatten(), stderr })
+        let text =
+            |bytes: &[u8]| Some(String::from_utf8_lossy(bytes).trim().to_owned()).filter(|it| !it.is_empty());
+        Err(Failed {
+            why,
+            exit_code: code.ok().flatten(),
+            stdout: text(&printed.stdout),
+            stderr: text(&printed.stderr),
+        })
     }
 
     /// Returns `None` after the timeout.
-    async fn exit_code(&self, command: &mut Command, stderr: &mut Vec<u8>) -> std::io::Result<Option<i32>> {
+    async fn exit_code(&self, command: &mut Command, printed: &mut Printed) -> std::io::Result<Option<i32>> {
         // What an earlier hook has detached was neither below it nor in its group.
         guard::reap_detached();
         let mut running = Running { process: None, stdin: None, kills_leftovers: self.kills_leftovers };
         let (child, _) = running.process.insert(Awaited::spawn(command)?);
-        let pipe = child.stderr.take();
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         running.stdin = child.stdin.take();
         tokio::select! {
             biased;
             never = feed(&mut running.stdin, self.input) => match never {},
-            never = read_start(pipe, stderr) => match never {},
+            never = read_start(stdout, &mut printed.stdout) => match never {},
+            never = read_start(stderr, &mut printed.stderr) => match never {},
             status = child.wait() => Ok(Some(guard::code_of(status?))),
             () = sleep(self.timeout) => Ok(None),
         }
@@ -88,9 +110,9 @@ async fn feed(stdin: &mut Option<ChildStdin>, input: Option<&str>) -> Infallible
     std::future::pending().await
 }
 
-async fn read_start(pipe: Option<ChildStderr>, start: &mut Vec<u8>) -> Infallible {
+async fn read_start(pipe: Option<impl AsyncRead + Unpin>, start: &mut Vec<u8>) -> Infallible {
     if let Some(mut pipe) = pipe {
-        let _ = (&mut pipe).take(STDERR_BYTES_MAX).read_to_end(start).await;
+        let _ = (&mut pipe).take(OUTPUT_BYTES_MAX).read_to_end(start).await;
         // Yielding lets the timeout end a hook that writes without end.
         while pipe.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {
             tokio::task::yield_now().await;

@@ -27,7 +27,7 @@ mod thread;
 mod transcript;
 
 pub(crate) use crate::exit::no_thread;
-pub(super) use health::Checker;
+pub(super) use health::{Checker, Subject};
 pub(crate) use job::Job;
 pub(crate) use lead::Lead;
 pub(crate) use task::{Account, CronFile, FileState, Roster, Source, Task};

@@ -1,6 +1,8 @@
 //! One readable line per event.
 
-use gms_api::{CRONTAB_PREFIX, Event, EventKind as Kind};
+use gms_api::internal::is_passing_refusal;
+use gms_api::{CRONTAB_PREFIX, Event, EventKind as Kind, SeedReply};
+use gms_core::event::JoinRefusal;
 
 use super::{Paint, Tone};
 
@@ -14,7 +16,7 @@ pub(crate) fn event_line(event: &Event, paint: Paint) -> String {
 /// The cluster records each job run and each lock in two or more views.
 /// Their events would crowd out all others.
 pub(crate) fn keep_news(kind: &mut Kind) -> bool {
-    let Kind::ViewInstalled { changes, .. } = kind else { return true };
+    let Kind::ViewInstalled { changes, .. } = kind else { return !is_passing_refusal(kind) };
     changes.jobs.retain(|job| !job.is_routine() && !job.role.starts_with(CRONTAB_PREFIX));
     !changes.is_routine()
 }
@@ -22,6 +24,8 @@ pub(crate) fn keep_news(kind: &mut Kind) -> bool {
 /// The event's colour: good, bad, a warning or plain.
 pub(crate) fn event_tone(event: &Event) -> Tone {
     match &event.kind {
+        kind if is_passing_refusal(kind) => Tone::Plain,
+        Kind::Waiting { seeds, refusal: Some(refusal), .. } if is_outdated(refusal, seeds) => Tone::Plain,
         // Most members learn of a death only from this event.
         Kind::ViewInstalled { changes, .. } if !changes.crashed.is_empty() => Tone::Warn,
         Kind::Waiting { .. }
@@ -54,5 +58,33 @@ pub(crate) fn event_tone(event: &Event) -> Tone {
         | Kind::FinalCheckPassed { .. }
         | Kind::LinkRecovered { .. } => Tone::Good,
         _ => Tone::Plain,
+    }
+}
+
+/// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
+fn is_outdated(refusal: &str, seeds: &[SeedReply]) -> bool {
+    let works = |seed: &SeedReply| seed.answer.starts_with("is in a cluster with coordinator");
+    refusal == JoinRefusal::Isolated.to_string() && seeds.iter().any(works)
+}
+
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::sample;
+    use gms_core::event::SeedAnswer;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_new_clusters_refusal_is_no_warning() {
+        let refusal = JoinRefusal::Isolated.to_string();
+        let mut refused: Event = sample(json!({ "event": "joiner_refused", "reason": refusal }));
+        assert!(!keep_news(&mut refused.kind));
+        let working = SeedAnswer::Coordinator(([10, 0, 0, 1], 7790).into());
+        for (answer, tone) in [(working, Tone::Plain), (SeedAnswer::Isolated, Tone::Warn)] {
+            let seeds = json!([{ "seed": "a:1", "answer": answer.to_string() }]);
+            let waiting = sample(json!({ "event": "waiting", "refusal": refusal, "seeds": seeds }));
+            assert_eq!(event_tone(&waiting), tone);
+        }
     }
 }

@@ -7,6 +7,8 @@ use super::Paint;
 /// What happened to a member.
 pub(crate) fn story_text(story: &Story, paint: Paint) -> String {
     let mut lines = story.story.clone();
+    // Nearly every verdict comes before the answer of a second prober. Only JSON keeps that line.
+    lines.retain(|line| !line.text.ends_with("had not answered by then."));
     for absence in &story.absences {
         let mut line = StoryLine::default();
         let at = absence
@@ -84,7 +86,7 @@ fn change(PastView { changes, size, .. }: &PastView) -> String {
     parts.extend(changes.left.iter().map(|name| format!("{name} left")));
     parts.extend(changes.crashed.iter().map(|name| {
         let is_gone = changes.evidence(name).is_some_and(|it| it.verdict == Verdict::Gone);
-        let why = if is_gone { "its process had ended" } else { "nobody could reach it" };
+        let why = if is_gone { "its process ended" } else { "it stopped answering" };
         format!("{name} was removed ({why})")
     }));
     parts.extend(changes.expelled.iter().map(|name| {

@@ -184,7 +184,7 @@ pub(super) fn vote_lines(voters: Option<&Voters>, contact: &str) -> String {
 
 /// A paragraph to go beneath an answer that may be outdated; empty for others.
 pub(crate) fn stale_note(stale: Option<bool>, paint: Paint) -> String {
-    let note = "Stale: this member is not in contact with the cluster. Ask another one with --at.";
+    let note = "Stale: this member is not in contact with the cluster. Ask on another host.";
     if stale == Some(true) { format!("\n\n{}", paint.warn(note)) } else { String::new() }
 }
 

@@ -121,7 +121,9 @@ fn the_page_shows_a_death_without_a_reload() {
     browser.wait_text("events", "text.includes('view 1')");
     members[2].signal(Signal::KILL);
     browser.wait_text("members", "!text.includes('m3')");
-    browser.wait_text("views", "text.includes('failed: m3')");
+    browser.wait_text("events", "text.includes('crashed: m3')");
+    browser.wait_text("deaths", "text.startsWith('m3') && !document.querySelector('#deaths button').click()");
+    browser.wait_text("chosen", "text.startsWith('m3 does not serve: it was removed')");
     browser.wait_text("verdict", "text.startsWith('Degraded: m3 (')");
 
     members[1].signal(Signal::STOP);
@@ -221,7 +223,7 @@ fn the_page_shows_jobs_and_their_owners() {
     browser.wait_text("roles", "text.startsWith('webrunningh1') && !document.getElementById('jobs').hidden");
     assert_eq!(seed.http("POST /v1/roles/web/move", r#"{"to": "h2"}"#).0, 202);
     browser.wait_text("timeline", "text.startsWith('webh1h2')");
-    for list in ["moves", "views", "events"] {
+    for list in ["moves", "events"] {
         browser.wait_text(list, "text.includes('web moved from h1 to h2, because an operator moved it')");
     }
     hosts.iter().for_each(|host| host.signal(Signal::KILL));

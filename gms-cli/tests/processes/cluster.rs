@@ -30,7 +30,10 @@ fn evidence_that_is_not_printed_can_still_be_asked_for() {
             assert!(checker == "m1" || checker == "m2", "{view}");
         }
         let story = member.get("/v1/explain/m3");
-        assert!(story["summary"].as_str().unwrap().starts_with("m3 was removed because"), "{story}");
+        assert!(
+            story["summary"].as_str().unwrap().starts_with("m3 does not serve: it was removed"),
+            "{story}"
+        );
     }
 }
 

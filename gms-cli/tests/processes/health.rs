@@ -17,6 +17,8 @@ fn the_verdict_outlasts_full_tags_and_rejoins() {
         seed.wait_answer("GET /v1/members/web", |member| member["tags"]["gms.health"] == verdict);
     };
     expect(&seed.http, "status", 0, "Note: The health check fails on web.");
+    // A service that never comes up gets a warning too.
+    assert_has(&web.wait_log("marked as failing"), &["WARN"]);
     dir.write("up", "");
     wait_for(&seed, "passing");
     expect(&web.http, "tag remove gms.health", 1, "the health check sets the tag");
@@ -31,8 +33,7 @@ fn the_verdict_outlasts_full_tags_and_rejoins() {
     seed.signal(Signal::STOP);
     web.wait_answer("GET /v1/view", |view| view["stale"] == true);
     fs::remove_file(dir.file("up")).unwrap();
-    // The first such line is from the start.
-    (0..2).for_each(|_| drop(web.wait_log("marked as failing")));
+    web.wait_log("marked as failing");
     seed.signal(Signal::CONT);
     wait_for(&seed, "failing");
 }

@@ -102,7 +102,7 @@ async fn status_names_each_trouble_of_a_job() {
     gms.drain().await.unwrap();
     expect(&at, "status", 1, "app has no owner: its candidates are drained.");
 
-    assert!(expect(&at, "why app", 0, "add --role").starts_with("app is a member"));
+    assert!(expect(&at, "why app", 0, "add --role").starts_with("app does not serve"));
     expect(&at, "why --role app", 0, "the health check of app failed on app (disk full).");
 }
 
@@ -199,7 +199,7 @@ fn the_commands_work_with_release_0_1_1() {
         ("status", 0, "1 owned"),
         ("roles", 0, "web   old    view "),
         ("history", 0, "old joined"),
-        ("why old", 0, "old is a member"),
+        ("why old", 0, "It is a member"),
         ("why web", 1, "too old"),
         ("roles forget web", 1, "too old"),
         ("drain", 0, "old hands"),

@@ -15,6 +15,7 @@ mod browser;
 mod certificates;
 mod clients;
 mod cluster;
+mod days;
 mod demo;
 mod deployments;
 mod doctor;

@@ -67,7 +67,7 @@ fn a_short_silence_leaves_a_record() {
     wait_absence(a, "quiet", true);
     for line in ["why m1", "history"] {
         let said = says(&mut ask(a, line), 0, "m1 was out of service for");
-        assert!(said.contains("it went quiet") && !said.contains("Nobody suspected"), "{said}");
+        assert!(said.contains("it went quiet"), "{said}");
     }
 }
 
@@ -95,7 +95,7 @@ fn absences_and_addresses_outlast_a_restart() {
     b.end_by(Signal::TERM);
     a.wait_gone("left", "m1");
     a.end_by(Signal::TERM);
-    let said = says(&mut ask(&hosts.run(0, &join), &by_address), 0, "m1 left the cluster");
+    let said = says(&mut ask(&hosts.run(0, &join), &by_address), 0, "m1 does not serve: it left the cluster");
     assert_has(&said, &["its health check failed", "it was drained", "stopped before it saw the end"]);
 }
 

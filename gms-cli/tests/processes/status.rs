@@ -24,8 +24,11 @@ fn a_killed_member_is_missed_and_explained() {
     let text = expect(&at, "status", 1, "m3 is one of 3 voters");
     assert_has(&text, &[&format!("m3 ({}) was removed", members[2].addr), "its process ended", "gms why m3"]);
     let text = expect(&at, "why m3", 0, "m3 was removed");
-    assert!(text.starts_with("m3 was removed because its process had ended."), "{text}");
-    expect(&at, "history", 0, "m3 was removed (its process had ended)");
+    assert!(
+        text.starts_with("m3 does not serve: it was removed") && text.contains("because its process ended."),
+        "{text}"
+    );
+    expect(&at, "history", 0, "m3 was removed (its process ended)");
     let text = shown(&["events", "--last", "2", "--json", "--at", &at]);
     assert_eq!(text.lines().count(), 2, "{text}");
     ends_with(1, &["why", "m9", "--at", &at], &["has never seen a member \"m9\""]);
@@ -40,8 +43,8 @@ fn status_has_its_own_exit_codes() {
     members[0].wait_event("isolated");
     let text = ask(2, &["status", "--at", &at]);
     assert!(text.starts_with("no majority"), "{text}");
-    expect(&at, "why m1", 0, "m1 has no contact with a majority of the voters");
-    expect(&at, "why m2", 0, "can't know whether m2 is still a member");
+    expect(&at, "why m1", 0, "m1 has had no contact with a majority of the voters for");
+    expect(&at, "why m2", 0, "can't know whether m2 serves");
     members[0].end_by(Signal::KILL);
     ask(3, &["status", "--at", &at]);
 }
@@ -90,7 +93,10 @@ fn the_past_survives_a_restart_in_its_file() {
     let mut fourth = start();
     fourth.wait_event("joined");
     let text = shown(&["why", "m3", "--at", &fourth.http]);
-    assert!(text.starts_with("m3 was removed because its process had ended."), "{text}");
+    assert!(
+        text.starts_with("m3 does not serve: it was removed") && text.contains("because its process ended."),
+        "{text}"
+    );
     members[0].wait_gone("joined", "m4");
 }
 

@@ -3,6 +3,8 @@
 //! An *absence* begins when a member stops serving, and ends when one of its name serves again. It
 //! may have several causes in a row, such as a drain, a restart and the wait for a first check.
 //!
+//! Every member with a check is out of service when it starts. That is only kept if it takes long.
+//!
 //! A flapping link makes thousands of absences. So they have their own memory and their own file,
 //! where they can't push out a removal, and each member forgets its short ones first.
 
@@ -12,6 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 
+use gms_core::internal::Service;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +30,8 @@ const MEMBERS_MAX: usize = 2048;
 const ABSENCES_MAX: usize = 32;
 /// How many absences `gms history` gets.
 const LATEST_MAX: usize = 64;
+/// How long a service may take to pass its first check, before that is news.
+const GOOD_START_MS: u64 = 60_000;
 
 /// Why a member is out of service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -82,12 +87,12 @@ enum State {
 /// A member's new state: one line of the file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Change {
-    at_us: i64,
+    pub(super) at_us: i64,
     member: String,
     addr: SocketAddr,
     state: State,
     /// Whether it may have happened earlier, while this member was out of the cluster.
-    is_late: bool,
+    pub(super) is_late: bool,
 }
 
 /// The absences of all members.
@@ -164,6 +169,21 @@ impl Absences {
         self.members.get(name).into_iter().flat_map(|past| &past.kept).map(|it| it.told(name)).collect()
     }
 
+    /// Returns the change that has put `name` into its present state, if that is `service`.
+    pub(super) fn start_of(&self, name: &str, service: Service) -> Option<&Change> {
+        let last = &self.members.get(name)?.last;
+        let recorded = match last.state {
+            State::Out(Cause::Failing) => Service::Failing,
+            State::Out(Cause::Unchecked) => Service::Unchecked,
+            State::Out(Cause::Draining) => Service::Draining,
+            State::Out(Cause::Leaving) => Service::Leaving,
+            // Followers hold a gone member as quiet.
+            State::Out(Cause::Quiet | Cause::BadLink | Cause::Gone) => Service::Quiet,
+            _ => return None,
+        };
+        (recorded == service).then_some(last)
+    }
+
     /// Returns the absences since that time in which a member was quiet, without their texts.
     pub(super) fn silences(&self, since: &str) -> Vec<gms_api::Absence> {
         let since_us = since.parse::<Timestamp>().map_or(i64::MIN, |since| since.as_microsecond());
@@ -183,10 +203,14 @@ impl Absences {
     /// Returns the sentences that `gms why` adds to its summary, each after a space.
     pub(super) fn summary(&self, name: &str) -> String {
         let Some(Past { kept, forgotten, .. }) = self.members.get(name) else { return String::new() };
-        // The summary tells the present state anyway, and every start waits for a first check.
-        let counts = |it: &&Absence| it.end.is_some() && it.causes != [Cause::Unchecked];
+        // The summary tells the present state anyway.
+        let counts = |it: &&Absence| it.end.is_some() && !it.is_planned_restart();
         let Some(last) = kept.iter().rfind(counts) else { return String::new() };
         let count = kept.iter().filter(counts).count() + forgotten;
+        // It tells the last departure too.
+        if count == 1 && last.causes.iter().any(|it| it.is_departure()) {
+            return String::new();
+        }
         let times = if count == 1 { "once,".into() } else { format!("{count} times, last") };
         let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
         format!(" Earlier, it was out of service {times} for {}: {}.{rest}", last.length(), last.reasons())
@@ -206,7 +230,9 @@ impl Past {
                 // The time is also unknown if the clock was set back.
                 let lasted_ms = u64::try_from(at_us.saturating_sub(open.since_us) / 1000).ok();
                 open.lasted_ms = lasted_ms.filter(|_| end != State::Unknown);
-                (open.end, open.is_late.1) = (Some(end), is_late);
+                open.end = Some(end);
+                open.is_late.1 = is_late;
+                self.kept.pop_if(|it| it.is_good_start());
             }
             (None, State::Out(cause)) => {
                 let (causes, is_late) = (vec![cause], (is_late, false));
@@ -224,6 +250,17 @@ impl Past {
 }
 
 impl Absence {
+    /// Whether a new member has soon passed its check. The service may have needed a moment to come up.
+    fn is_good_start(&self) -> bool {
+        let is_start = matches!(self.causes[..], [Cause::Unchecked] | [Cause::Unchecked, Cause::Failing]);
+        is_start && self.lasted_ms.is_some_and(|ms| ms <= GOOD_START_MS)
+    }
+
+    fn is_planned_restart(&self) -> bool {
+        let is_planned = matches!(self.causes[..], [Cause::Draining | Cause::Leaving | Cause::Left, ..]);
+        is_planned && self.causes.contains(&Cause::Left)
+    }
+
     fn reasons(&self) -> String {
         Vec::from_iter(self.causes.iter().map(|it| it.words().1)).join(", then ")
     }
@@ -276,7 +313,8 @@ impl Archive {
             || memory.roster.lost.contains_key(name)
     }
 
-    /// Returns the latest absences that began without a departure, oldest first. The views show the others.
+    /// Returns the latest absences that neither began with a departure nor prepared one, oldest first.
+    /// The views show the others.
     pub(crate) fn latest_absences(&self) -> Vec<gms_api::Absence> {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let all = memory
@@ -286,7 +324,7 @@ impl Archive {
             .flat_map(|(name, past)| past.kept.iter().map(move |it| (name, it)));
         let is_wanted =
             |it: &Absence| it.causes.first().is_some_and(|it| !it.is_departure() && *it != Cause::Leaving);
-        let mut all: Vec<_> = all.filter(|(_, it)| is_wanted(it)).collect();
+        let mut all: Vec<_> = all.filter(|(_, it)| is_wanted(it) && !it.is_planned_restart()).collect();
         all.sort_by_key(|(_, it)| it.since_us);
         all[all.len().saturating_sub(LATEST_MAX)..].iter().map(|(name, it)| it.told(name)).collect()
     }
@@ -326,7 +364,7 @@ mod tests {
         assert!(told[0].text.starts_with("c was out of service for at most 60.0 s: it was drained, then"));
         assert!(
             all.summary("c")
-                .starts_with(" Earlier, it was out of service 1001 times, last for 1.0 s: it went quiet.")
+                .starts_with(" Earlier, it was out of service 1000 times, last for 1.0 s: it went quiet.")
         );
     }
 
@@ -339,11 +377,15 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_omits_the_first_check() {
-        let mut all = Absences::default();
-        all.take(change("c", 0, State::Out(Cause::Unchecked)));
-        all.take(change("c", 1, State::Serving));
-        assert!(all.of("c").len() == 1 && all.summary("c").is_empty());
+    fn only_a_slow_start_is_an_absence() {
+        for (passes_at, absences) in [(1, 0), (60, 0), (61, 1)] {
+            for causes in [&[Cause::Unchecked][..], &[Cause::Unchecked, Cause::Failing]] {
+                let mut all = Absences::default();
+                causes.iter().for_each(|cause| all.take(change("c", 0, State::Out(*cause))));
+                all.take(change("c", passes_at, State::Serving));
+                assert_eq!(all.of("c").len(), absences, "{passes_at}: {causes:?}");
+            }
+        }
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Builds the answer of `gms why MEMBER` from the stored events: a summary, a timeline (the *story*) and
 //! advice.
 //!
+//! The summary begins with the [present](super::present), and then tells the last trouble in short.
+//!
 //! The story starts shortly before the member's last removal. It includes the pauses and isolation of the
 //! member that answers, since those can make a healthy peer look dead.
 
@@ -8,33 +10,18 @@ use std::sync::{Arc, PoisonError};
 
 use gms_api::{Absence, Connection, Event, EventKind as Kind, Story, Verdict};
 use gms_core::internal::Service;
+use gms_text::argument;
 use jiff::SignedDuration;
 
-use super::line::{Line, spoken};
-use super::story::{expelled, tell, time, verdict};
+use super::line::Line;
+use super::present::{self, Now, Words};
+use super::story::{tell, time, verdict};
 use super::{Archive, Memory};
 
 /// How long before its end a member's troubles are part of the story.
 const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_secs(60);
 /// How long before and after a story the troubles of the member asked are part of it.
 const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
-
-/// How things stand at this moment.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Now<'a> {
-    /// The name of the member that answers.
-    pub(crate) me: &'a str,
-    /// The first view that contains the member asked about, if it is one now.
-    pub(crate) joined_in: Option<u64>,
-    /// How many milliseconds it has been silent, if it is suspected or being checked.
-    pub(crate) doubted_after_ms: Option<u64>,
-    /// Whether it should get requests, if it is a member.
-    pub(crate) service: Option<Service>,
-    /// Whether it is quiet because its link loses too many packets.
-    pub(crate) is_gray: bool,
-    /// Whether the member that answers has no contact with a majority.
-    pub(crate) is_cut_off: bool,
-}
 
 /// The story of `name`: from its last removal on, or all that is remembered if it never was removed. `None` if nothing is known.
 pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Story> {
@@ -56,46 +43,30 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         add_own_troubles(&memory, now.me, &mut lines);
         add_last_gap(&memory, now.me, &mut lines);
     }
-    let (summary, advice) = match &last_end {
-        _ if is_lost => (
-            format!("{name} went missing while the cluster was down, so no member checked it."),
-            vec![format!("Look at the log of {name} and of its machine for the reason.")],
-        ),
-        Some(event) => ended_how(name, event, now.me),
-        None => (summary_without_removal(name, &events, entered, &absences, now), Vec::new()),
+    let end = last_end.as_deref();
+    let words = if now.joined_in.is_some() {
+        let refusal = refusal(open_doubts(&events[entered..]));
+        let mut words = present::of_member(&memory, name, refusal, now);
+        let is_untroubled =
+            now.service.is_none_or(|it| it == Service::Serving) && now.doubted_after_ms.is_none();
+        // Old troubles would distract from a present one.
+        if is_untroubled && !now.is_in_doubt(name) {
+            let past = match end {
+                Some(end) => return_after(name, end, &absences, now),
+                None => Words::new(past_without_removal(&events, entered, now), None),
+            };
+            words.text += &past.text;
+            words.advice.extend(past.advice);
+        }
+        words
+    } else {
+        present::of_missing(&memory, name, now).unwrap_or_else(|| not_back(&memory, name, end, now))
     };
-    let back = match (&last_end, now.joined_in) {
-        (Some(_), Some(view)) => format!(" It is a member again, since view {view}."),
-        (Some(_), None) => String::from(" It has not come back."),
-        (None, _) => String::new(),
-    };
-    let doubt = now.doubted_after_ms.map_or_else(String::new, |silence| {
-        format!(" It is being checked at the moment, after {} of silence.", spoken(silence))
-    });
     let mut story = Story::default();
     story.member = name.into();
     story.is_member = now.joined_in.is_some();
-    story.summary = summary + &back + &doubt;
-    story.advice = advice;
-    if name == now.me && !story.is_member {
-        story.advice.push(format!("To see what keeps {name} out, run gms status there."));
-    } else if !story.is_member {
-        story
-            .advice
-            .push(format!("If {name} is running, run gms status here and there to see what keeps it out."));
-    }
-    if now.is_cut_off && story.is_member {
-        (story.summary, story.advice) = cut_off(name, now.me);
-    }
-    if now.is_cut_off && now.service == Some(Service::Quiet) && was_refused(open_doubts(&events[entered..])) {
-        story.summary += &format!(
-            " {name} refused a connection, so its process has probably ended. Only a majority can remove it."
-        );
-    } else if let Some((what, next)) = not_serving(name, now) {
-        story.summary += &format!(" {name} does not serve: {what}.");
-        story.advice.extend(next);
-    }
-    story.summary += &memory.absences.summary(name);
+    story.summary = words.text + &memory.absences.summary(name);
+    story.advice = words.advice;
     story.absences = absences;
     story.story = lines.into_iter().map(Into::into).collect();
     story.asked = now.me.into();
@@ -148,13 +119,11 @@ fn open_doubts(events: &[Arc<Event>]) -> &[Arc<Event>] {
     &events[settled.map_or(0, |index| index + 1)..]
 }
 
-/// Whether the last failed check among `events` met a refused connection.
-fn was_refused(events: &[Arc<Event>]) -> bool {
-    let last = events.iter().rev().find_map(|event| match &event.kind {
-        Kind::FinalCheckFailed(result) => Some(&result.evidence),
-        _ => None,
-    });
-    last.is_some_and(|evidence| evidence.connection == Some(Connection::Refused))
+/// Returns the last failed check among `events`, if it met a refused connection.
+fn refusal(events: &[Arc<Event>]) -> Option<&Event> {
+    let last = events.iter().rfind(|event| matches!(event.kind, Kind::FinalCheckFailed(_)))?;
+    let Kind::FinalCheckFailed(result) = &last.kind else { return None };
+    (result.evidence.connection == Some(Connection::Refused)).then_some(last)
 }
 
 /// Adds this member's own pauses and losses of contact, during which healthy peers seem silent.
@@ -180,136 +149,139 @@ fn add_last_gap(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
     lines.sort_by_key(|line| line.at);
 }
 
-/// How a member's time in the cluster ended, and what to look at.
-fn ended_how(name: &str, event: &Event, me: &str) -> (String, Vec<String>) {
+/// Says why `name` is no member. `end` is its last departure.
+fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> Words {
+    // An earlier process of this member may have seen that departure.
+    let start = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Started { .. }));
+    let start = start.filter(|start| name == now.me && end.is_none_or(|end| end.at < start.at));
+    let mut words = if let Some(noticed) = memory.roster.lost.get(name) {
+        let ago = now.since(i64::try_from(*noticed).unwrap_or(0).saturating_mul(1_000_000));
+        let text = format!("it went missing at least {ago} ago, while the cluster was down");
+        Words::new(text, Some(look_at_log(name)))
+    } else if let Some(start) = start {
+        Words::new(format!("it has been waiting to join for {}", now.age(start)), None)
+    } else if let Some(end) = end {
+        ended_how(name, end, now)
+    } else {
+        Words::new("it is not in the cluster".into(), None)
+    };
+    words.text = format!("{name} does not serve: {}.", words.text);
+    // A member that has left is rarely meant to be running.
+    if name == now.me {
+        words.advice.push(format!("To see what keeps {name} out, run gms status there."));
+    } else if !end.is_some_and(|end| has_left(name, end)) {
+        words
+            .advice
+            .push(format!("If {name} is running, run gms status here and there to see what keeps it out."));
+    }
+    words
+}
+
+/// The sentences on a member that is back after the departure `end`, each after a space.
+fn return_after(name: &str, end: &Event, absences: &[Absence], now: Now<'_>) -> Words {
+    let view = now.joined_in.unwrap_or_default();
+    let has_newer_trouble = absences.last().is_some_and(|it| it.at > end.at);
+    if has_left(name, end) || has_newer_trouble {
+        return Words::new(format!(" It is a member again, since view {view}."), None);
+    }
+    let how = ended_how(name, end, now);
+    Words { text: format!(" It is a member again, since view {view}. Before that, {}.", how.text), ..how }
+}
+
+fn has_left(name: &str, event: &Event) -> bool {
+    matches!(&event.kind, Kind::ViewInstalled { changes, .. } if changes.left.iter().any(|it| it == name))
+}
+
+fn look_at_log(name: &str) -> String {
+    format!("Look at the log of {name} and of its machine for the reason.")
+}
+
+/// Returns a clause on how and when a member's time in the cluster ended, and what to look at.
+fn ended_how(name: &str, event: &Event, now: Now<'_>) -> Words {
+    let (me, ago) = (now.me, now.age(event));
+    let expelled = |by: &str, reason: &str| format!("an operator at {by} removed it {ago} ago ({reason})");
     let plain = match &event.kind {
-        Kind::ViewInstalled { changes, .. } if changes.left.iter().any(|it| it == name) => {
-            Some(format!("{name} left the cluster by itself."))
-        }
-        Kind::ViewInstalled { changes, .. } => {
-            changes.expulsion(name).map(|order| expelled(name, &order.by, &order.reason))
-        }
-        Kind::Excluded { by: Some(by), reason: Some(reason), .. } => Some(expelled(name, by, reason)),
-        Kind::Excluded { cause, evidence: None, .. } => {
-            Some(format!("{name} is out of its cluster: {}.", cause.as_str().replace('_', " ")))
-        }
+        _ if has_left(name, event) => Some(format!("it left the cluster {ago} ago")),
+        Kind::ViewInstalled { changes, .. } => changes.expulsion(name).map(|it| expelled(&it.by, &it.reason)),
+        Kind::Excluded { by: Some(by), reason: Some(reason), .. } => Some(expelled(by, reason)),
+        Kind::Excluded { cause, evidence: None, .. } => Some(format!(
+            "it dropped out of its cluster {ago} ago, because {}",
+            gms_api::internal::excluded(cause)
+        )),
         _ => None,
     };
-    if let Some(summary) = plain {
-        return (summary, Vec::new());
+    if let Some(text) = plain {
+        return Words::new(text, None);
     }
     match verdict(name, event) {
-        Some(evidence) if evidence.verdict == Verdict::Gone => (
-            format!("{name} was removed because its process had ended."),
-            vec![
-                format!("Look at the log of {name} and of its machine for the reason."),
-                String::from(
-                    "If the process was still running, a firewall refused connections in its name: make it drop packets instead.",
-                ),
-            ],
-        ),
+        Some(evidence) if evidence.verdict == Verdict::Gone => {
+            let firewall = "If the process was still running, a firewall refused connections in its name: \
+                            make it drop packets instead.";
+            let text = format!("it was removed {ago} ago, because its process ended");
+            Words::new(text, [look_at_log(name), firewall.into()])
+        }
+        // A member learns of its own removal only later.
+        Some(evidence) if name == me => {
+            let silence = gms_text::millis(evidence.silent_for_ms);
+            let advice = "If it stood still, look for a lack of CPU or memory. If not, look at its network.";
+            let text = format!("it learned {ago} ago that it was removed, after {silence} without an answer");
+            Words::new(text, Some(advice.into()))
+        }
         Some(evidence) => {
-            let silence = spoken(evidence.silent_for_ms);
-            let advice = if name == me {
-                vec![String::from(
-                    "If it stood still, look for a lack of CPU or memory. If not, look at its network.",
-                )]
-            } else if evidence.connection == Some(Connection::Garbage) {
-                vec![String::from(
-                    "Something runs at its address and can't be understood. It may have another key (see gms key status) or a \
-                     refused certificate (see the log), or be another program.",
-                )]
-            } else {
-                vec![
-                    String::from("Look for a pause, a lost network or an overloaded machine."),
-                    format!("{name} knows its own pauses: run gms why {name} on its machine."),
-                ]
-            };
-            (format!("{name} was removed because nobody could reach it for {silence}."), advice)
+            let removed_us = time(event).map_or(now.at_us, |at| at.as_microsecond());
+            let silent_us = removed_us.saturating_sub_unsigned(evidence.silent_for_ms.saturating_mul(1000));
+            let text = format!("it stopped answering {} ago, and was removed", now.since(silent_us));
+            Words::new(text, after_silence(name, evidence.connection.as_ref()))
         }
         // Members-only replicas also start a new cluster when they are cut off, while the old one goes on.
-        None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1) => (
-            format!("{name} was out of reach when {me} went on in a new cluster."),
-            vec![format!("Look at the log of {name}. If it kept running, look at its network to {me}.")],
+        None if matches!(&event.kind, Kind::ViewInstalled { view, .. } if view.view == 1) => Words::new(
+            format!("it was out of reach {ago} ago, when {me} went on in a new cluster"),
+            Some(format!("Look at the log of {name}. If it kept running, look at its network to {me}.")),
         ),
-        None => (
-            format!("{name} was gone when {me} caught up with the others."),
-            vec![String::from("Another member may have seen why: ask it with --at.")],
+        None => Words::new(
+            format!("it was gone {ago} ago, when {me} caught up with the others"),
+            Some("Another member may have seen why: ask on its host.".into()),
         ),
     }
 }
 
-/// A member without a majority has only an old view, so it can't say who is a member.
-fn cut_off(name: &str, me: &str) -> (String, Vec<String>) {
-    let unknown =
-        if name == me { "the others have removed it".into() } else { format!("{name} is still a member") };
-    let summary =
-        format!("{me} has no contact with a majority of the voters, so it can't know whether {unknown}.");
-    // Dead voters and a partition can look the same from here.
-    let advice = "gms status names the voters that it misses. If they are down, start them. \
-                  If one still runs, ask it with --at.";
-    (summary, vec![advice.into()])
+/// What to look at after a removal for silence. `connection` is the result of the last attempt to connect.
+fn after_silence(name: &str, connection: Option<&Connection>) -> Vec<String> {
+    if connection == Some(&Connection::Garbage) {
+        let advice = "Something runs at its address and can't be understood. It may have another key (see gms key \
+                      status) or a refused certificate (see the log), or be another program.";
+        return vec![advice.into()];
+    }
+    vec![
+        "Look for a pause, a lost network or an overloaded machine.".into(),
+        format!("{name} knows its own pauses: run gms why {} on its machine.", argument(name)),
+    ]
 }
 
-/// Says why a member should get no requests, and what to do.
-fn not_serving(name: &str, now: Now<'_>) -> Option<(&'static str, Option<String>)> {
-    let me = now.me;
-    Some(match now.service? {
-        Service::Serving => return None,
-        Service::Draining => ("it drains", Some(format!("To end that, run gms undrain on {name}."))),
-        Service::Leaving => ("it is shutting down", None),
-        Service::Quiet if now.is_gray => (
-            "its link loses too many packets",
-            Some(format!("Check both directions between {name} and {me}.")),
-        ),
-        Service::Quiet => ("it is quiet", Some(format!("Look at its host, and at its link to {me}."))),
-        Service::Unchecked => ("its health check has no result yet", None),
-        Service::Failing => {
-            ("its health check fails", Some(format!("Read the log of {name} for the reason.")))
-        }
-    })
-}
-
-fn summary_without_removal(
-    name: &str,
-    events: &[Arc<Event>],
-    entered: usize,
-    absences: &[Absence],
-    now: Now<'_>,
-) -> String {
+/// The sentences on a member that nobody has seen removed, each after a space.
+fn past_without_removal(events: &[Arc<Event>], entered: usize, now: Now<'_>) -> String {
     let is_suspicion = |event: &Arc<Event>| matches!(event.kind, Kind::MemberSuspected { .. });
-    let suspicions = events.iter().filter(|event| is_suspicion(event)).count();
-    let Some(view) = now.joined_in else { return format!("{name} is not in the cluster.") };
+    let view = now.joined_in.unwrap_or_default();
     // Without a majority, a dead member is never removed. It just joins the next cluster.
     let joined = events.iter().rposition(|event| matches!(event.kind, Kind::ViewInstalled { .. }));
     let before = open_doubts(&events[..joined.unwrap_or(0)]);
     // A member that joins late has no view in which the others returned.
     let unresolved = &events[..entered];
-    match suspicions {
-        _ if was_refused(before) || was_refused(open_doubts(unresolved)) => {
+    let back = format!(" It is a member again, since view {view}. Before that,");
+    let stayed = format!(" It is a member since view {view}");
+    match events.iter().filter(|event| is_suspicion(event)).count() {
+        _ if refusal(before).is_some() || refusal(open_doubts(unresolved)).is_some() => {
+            format!("{back} its process had probably ended.")
+        }
+        _ if before.iter().any(is_suspicion) => format!("{back} it was suspected and not cleared."),
+        _ if unresolved.iter().any(is_suspicion) => {
             format!(
-                "{name} is a member again, since view {view}. Before that, its process had probably ended."
+                "{stayed}. It was suspected before {} last joined, and may have been gone meanwhile.",
+                now.me
             )
         }
-        _ if before.iter().any(is_suspicion) => {
-            format!(
-                "{name} is a member again, since view {view}. Before that, it was suspected and not cleared."
-            )
-        }
-        _ if unresolved.iter().any(is_suspicion) => format!(
-            "{name} is a member since view {view}. It was suspected before {} last joined, and may have been gone meanwhile.",
-            now.me
-        ),
-        0 if !absences.is_empty()
-            || now.doubted_after_ms.is_some()
-            || now.service.is_some_and(|it| it != Service::Serving) =>
-        {
-            format!("{name} is a member since view {view}.")
-        }
-        0 => {
-            format!("{name} is a member since view {view}. Nobody suspected it, as far as {} knows.", now.me)
-        }
-        1 => format!("{name} is a member since view {view}. It was suspected once and never removed."),
-        n => format!("{name} is a member since view {view}. It was suspected {n} times and never removed."),
+        0 => format!("{stayed}."),
+        1 => format!("{stayed}. It was suspected once and never removed."),
+        n => format!("{stayed}. It was suspected {n} times and never removed."),
     }
 }

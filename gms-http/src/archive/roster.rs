@@ -34,6 +34,9 @@ pub(super) struct Roster {
     pub(super) seats: BTreeMap<String, String>,
     /// The lost members, each with the Unix time in seconds at which its absence was noticed.
     pub(super) lost: BTreeMap<String, u64>,
+    /// The voters that this process has seen leave, by vacant seat, each with the Unix time in milliseconds.
+    #[serde(skip)]
+    pub(super) left: BTreeMap<String, (String, u64)>,
     /// The last view that this process has seen.
     #[serde(skip)]
     view: Option<Arc<View>>,
@@ -101,6 +104,7 @@ impl Roster {
         }
         // A lost member is reported only for a limited time.
         self.lost.retain(|_, since| now.saturating_sub(*since) < MISSED_FOR);
+        self.follow_leaves(change);
         let replaced = self.follow_seats(change);
         let keeps_workers = self.file.is_some() && view.holders().flatten().any(|seed| seed.name == me);
         let new_workers = if keeps_workers { workers(view) } else { Vec::new() };
@@ -110,6 +114,17 @@ impl Roster {
             self.store();
         }
         replaced
+    }
+
+    /// Updates `left`. It needs the `seats` from before the change.
+    fn follow_leaves(&mut self, change: &ViewChange) {
+        for (seat, name) in &self.seats {
+            if change.left.iter().any(|it| it.name == *name) {
+                self.left.insert(seat.clone(), (name.clone(), gms_core::clock::unix_us() / 1000));
+            }
+        }
+        let seats = || change.view.seeds().names().iter().zip(change.view.holders());
+        self.left.retain(|left, _| seats().any(|(seat, voter)| seat.as_str() == left && voter.is_none()));
     }
 
     /// Updates `seats`. Returns each failed voter whose seat another member now has, with that member.

@@ -83,7 +83,10 @@ fn sentence(name: &str, event: &Event) -> Option<String> {
             if cause != "unreported" || watcher == me {
                 return Some(said);
             }
-            format!("{said} That was {watcher}: unless it failed too, gms why {name} there names the cause.")
+            format!(
+                "{said} That was {watcher}: unless it failed too, gms why {} there names the cause.",
+                gms_text::argument(name)
+            )
         }
         Kind::Lagged { missed, .. } => format!("{me} was too busy to record {missed} events."),
         Kind::Started { .. } => format!("{me} started."),
@@ -98,7 +101,7 @@ fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
     } else if let Some(order) = changes.expulsion(name) {
         format!("{} It is not in view {view}.", expelled(name, &order.by, &order.reason))
     } else if is_in(&changes.left) {
-        format!("{name} left the cluster by itself (view {view}).")
+        format!("{name} left the cluster (view {view}).")
     } else if is_in(&changes.gone) {
         format!("{name} was gone when {me} was back (view {view}).")
     } else {
@@ -106,7 +109,7 @@ fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
     }
 }
 
-pub(super) fn expelled(name: &str, by: &str, reason: &str) -> String {
+fn expelled(name: &str, by: &str, reason: &str) -> String {
     format!("{name} was removed by an operator at {by}: {reason}.")
 }
 

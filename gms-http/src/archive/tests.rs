@@ -8,12 +8,17 @@ use serde_json::{Value, json};
 use super::*;
 
 const NOW: Now<'static> = Now {
+    // 2026-01-02T03:05:00Z, the end of the minute that has all events.
+    at_us: 1_767_323_100_000_000,
     me: "a",
     joined_in: None,
     doubted_after_ms: None,
     service: None,
     is_gray: false,
     is_cut_off: false,
+    alone_for_ms: None,
+    has_split_off: false,
+    is_outside: false,
 };
 
 fn event(second: u32, name: &str, mut fields: Value) -> Event {
@@ -64,7 +69,7 @@ fn a_removal_is_a_story_with_times() {
         removal(10),
     ]);
     let (summary, lines) = told(&archive, "c", None);
-    assert_eq!(summary, "c was removed because nobody could reach it for 7.5 s. It has not come back.");
+    assert_eq!(summary, "c does not serve: it stopped answering 57.5 s ago, and was removed.");
     let expected = [
         "08.740 b reported it: no contact for 6.3 s.",
         "08.750 a began a final check, because the suspect was silent.",
@@ -101,7 +106,10 @@ fn an_operator_is_named_with_the_reason() {
         "view": 5, "members": ["a"], "expelled": ["c"], "expulsions": [{ "member": "c", "reason": "old disk", "by": "b" }],
     });
     let (summary, lines) = told(&archive(&[event(1, "view_installed", expelled)]), "c", Some(6));
-    assert_eq!(summary, "c was removed by an operator at b: old disk. It is a member again, since view 6.");
+    assert_eq!(
+        summary,
+        "c serves. It is a member again, since view 6. Before that, an operator at b removed it 59.0 s ago (old disk)."
+    );
     assert_eq!(lines, ["01.000 c was removed by an operator at b: old disk. It is not in view 5."]);
 }
 
@@ -116,7 +124,7 @@ fn a_member_that_was_cleared_is_no_removed_one() {
         event(2, "member_cleared", json!({ "member": "c", "by": "a" })),
     ]);
     let (summary, lines) = told(&archive, "c", Some(1));
-    assert_eq!(summary, "c is a member since view 1. It was suspected once and never removed.");
+    assert_eq!(summary, "c serves. It is a member since view 1. It was suspected once and never removed.");
     assert!(lines.contains(&"01.000 b was asked to have it checked. Reason: slow.".to_owned()), "{lines:?}");
     assert_eq!(lines.last().unwrap(), "02.000 a cleared it: the suspicion ended.");
     assert!(lines.contains(&"02.000 a got an answer: it is alive.".to_owned()), "{lines:?}");
@@ -127,7 +135,10 @@ fn the_member_asked_explains_itself() {
     let excluded = json!({ "view": 4, "cause": "crashed", "evidence": evidence("silent", "timed out") });
     let archive = archive(&[event(1, "paused", json!({ "for_ms": 9000 })), event(2, "excluded", excluded)]);
     let (summary, lines) = told(&archive, "a", Some(6));
-    assert!(summary.starts_with("a was removed because nobody could reach it for 7.5 s."), "{summary}");
+    assert!(
+        summary.ends_with("it learned 58.0 s ago that it was removed, after 7.5 s without an answer."),
+        "{summary}"
+    );
     assert_eq!(
         lines[0], "01.000 a: this process stood still for 9000 ms.",
         "its pause came before its removal"
@@ -162,7 +173,7 @@ fn a_removal_outlives_the_troubles_that_follow() {
         }
     }
     let (summary, lines) = told(&archive, "c", Some(9));
-    assert!(summary.starts_with("c was removed because nobody could reach it"), "{summary}");
+    assert!(summary.ends_with("it stopped answering 66.5 s ago, and was removed."), "{summary}");
     assert!(lines.len() < 40, "{}", lines.len());
     for n in 0..2000 {
         archive.remember(&event(3, "member_cleared", json!({ "member": format!("x{n}"), "by": "b" })));
@@ -189,14 +200,14 @@ fn who_was_there_before_did_not_join() {
     let archive = archive(&[event(1, "joined", json!({ "view": 3 })), event(1, "view_installed", members)]);
     assert_eq!(json!(archive.views(5))["views"][0]["joined"], json!(["a"]));
     let (summary, lines) = told(&archive, "b", Some(1));
-    assert_eq!(summary, "b is a member since view 1. Nobody suspected it, as far as a knows.");
+    assert_eq!(summary, "b serves. It is a member since view 1.");
     assert!(lines.is_empty(), "{lines:?}");
 }
 
 #[test]
 fn missing_voters_may_be_dead_or_running() {
     let story = explain(&archive(&[]), "b", Now { joined_in: Some(1), is_cut_off: true, ..NOW }).unwrap();
-    assert!(story.summary.starts_with("a has no contact with a majority"), "{story:?}");
+    assert!(story.summary.starts_with("a has had no contact with a majority"), "{story:?}");
     assert!(story.advice[0].contains("If they are down, start them. If one still runs, ask"), "{story:?}");
 }
 
@@ -206,9 +217,12 @@ fn a_new_cluster_promises_no_witness() {
         let gone = event(1, "view_installed", json!({ "view": view, "gone": ["c"] }));
         explain(&archive(&[gone]), "c", NOW).unwrap()
     };
-    assert_eq!(why(1).summary, "c was out of reach when a went on in a new cluster. It has not come back.");
+    assert_eq!(
+        why(1).summary,
+        "c does not serve: it was out of reach 59.0 s ago, when a went on in a new cluster."
+    );
     assert_eq!(why(1).advice[0], "Look at the log of c. If it kept running, look at its network to a.");
-    assert_eq!(why(5).advice[0], "Another member may have seen why: ask it with --at.");
+    assert_eq!(why(5).advice[0], "Another member may have seen why: ask on its host.");
 }
 
 fn refusal(second: u32) -> Event {
@@ -225,9 +239,15 @@ fn a_death_without_removal_is_no_false_alarm() {
         event(9, "view_installed", json!({ "view": 1, "joined": ["b", "c"], "gone": ["b", "c"] })),
     ]);
     let (summary, _) = told(&archive, "b", Some(1));
-    assert_eq!(summary, "b is a member again, since view 1. Before that, it was suspected and not cleared.");
+    assert_eq!(
+        summary,
+        "b serves. It is a member again, since view 1. Before that, it was suspected and not cleared."
+    );
     let (summary, _) = told(&archive, "c", Some(1));
-    assert_eq!(summary, "c is a member again, since view 1. Before that, its process had probably ended.");
+    assert_eq!(
+        summary,
+        "c serves. It is a member again, since view 1. Before that, its process had probably ended."
+    );
 }
 
 #[test]
@@ -245,13 +265,15 @@ fn a_late_joiner_vouches_for_nobody() {
         assert_eq!(
             ["b", "c"].map(|name| told(&archive, name, Some(1)).0),
             [
-                "b is a member since view 1. It was suspected before a last joined, and may have been gone meanwhile.",
-                "c is a member again, since view 1. Before that, its process had probably ended.",
+                "b serves. It is a member since view 1. It was suspected before a last joined, and may have been gone meanwhile.",
+                "c serves. It is a member again, since view 1. Before that, its process had probably ended.",
             ]
         );
         // The refusal says nothing about the new process in a later partition.
         let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
-        assert!(explain(&archive, "c", now).unwrap().summary.ends_with("it is quiet."));
+        assert!(
+            explain(&archive, "c", now).unwrap().summary.starts_with("c does not serve: it has been quiet.")
+        );
     }
 }
 
@@ -268,20 +290,61 @@ fn a_death_without_a_majority_blames_no_link() {
     let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
     let archive = archive(&[refusal(1)]);
     let story = explain(&archive, "c", now).unwrap();
-    assert!(story.summary.ends_with("has probably ended. Only a majority can remove it."), "{story:?}");
+    assert!(story.summary.starts_with("c does not serve: it refused a connection 59.0 s ago"), "{story:?}");
     assert!(!story.advice.join(" ").contains("link"), "{story:?}");
     archive.remember(&event(2, "member_cleared", json!({ "member": "c", "by": "c" })));
-    assert!(explain(&archive, "c", now).unwrap().summary.ends_with("it is quiet."));
+    assert!(explain(&archive, "c", now).unwrap().summary.starts_with("c does not serve: it has been quiet."));
 }
 
 #[test]
 fn a_check_that_goes_on_is_told() {
     let now = Now { joined_in: Some(1), doubted_after_ms: Some(6251), ..NOW };
     let story = explain(&archive(&[]), "b", now).unwrap();
-    assert_eq!(
-        story.summary,
-        "b is a member since view 1. It is being checked at the moment, after 6.3 s of silence."
-    );
+    assert_eq!(story.summary, "b may have failed: it is being checked, after 6.3 s of silence.");
+}
+
+#[test]
+fn the_present_hides_the_last_deploy() {
+    let left = event(1, "view_installed", json!({ "view": 2, "left": ["c"] }));
+    let archive = archive(&[left]);
+    assert_eq!(told(&archive, "c", None).0, "c does not serve: it left the cluster 59.0 s ago.");
+    for (state, service, is_gray, expected) in [
+        ("failing", Service::Failing, false, "its health check has failed for 3.0 s"),
+        ("unchecked", Service::Unchecked, false, "its health check has had no result for 3.0 s"),
+        ("draining", Service::Draining, false, "it has been draining for 3.0 s"),
+        ("leaving", Service::Leaving, false, "it has been shutting down for 3.0 s"),
+        ("quiet", Service::Quiet, false, "it has been quiet for 3.0 s"),
+        (
+            "bad_link",
+            Service::Quiet,
+            true,
+            "it has been quiet for 3.0 s, because its link loses too many packets",
+        ),
+    ] {
+        let at_us = NOW.at_us - 3_000_000;
+        let change = json!({ "at_us": at_us, "member": "c", "addr": "127.0.0.1:1", "state": { "out": state }, "is_late": false });
+        archive.memory.lock().unwrap().absences.take(serde_json::from_value(change).unwrap());
+        let now = Now { joined_in: Some(3), service: Some(service), is_gray, ..NOW };
+        let summary = explain(&archive, "c", now).unwrap().summary;
+        assert_eq!(summary, format!("c does not serve: {expected}."));
+    }
+}
+
+#[test]
+fn a_member_that_hears_nobody_vouches_for_nobody() {
+    let now = Now { joined_in: Some(1), service: Some(Service::Serving), alone_for_ms: Some(3000), ..NOW };
+    let summary = explain(&archive(&[]), "b", now).unwrap().summary;
+    assert_eq!(summary, "a has heard no other member for 3.0 s, so it can't know whether b serves.");
+}
+
+#[test]
+fn a_member_outside_repeats_no_old_removal() {
+    let started = event(50, "started", json!({}));
+    let excluded = event(2, "excluded", json!({ "view": 4, "cause": "unknown" }));
+    let archive = archive(&[removal(1), excluded, started]);
+    let summary = |name| explain(&archive, name, Now { is_outside: true, ..NOW }).unwrap().summary;
+    assert_eq!(summary("a"), "a does not serve: it has been waiting to join for 10.0 s.");
+    assert_eq!(summary("c"), "a can't know whether c serves, because a is in no cluster.");
 }
 
 #[test]

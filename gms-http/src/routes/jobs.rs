@@ -34,7 +34,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
             return Err(Problem::not_found(detail).with_code("unknown_role"));
         }
         _ if status.is_stale() => {
-            story.advice = waits_for.unwrap_or_else(|| vec!["Ask another member with --at.".into()]);
+            story.advice = waits_for.unwrap_or_else(|| vec!["Ask on another host.".into()]);
             format!("{me} is not in contact with the cluster, so it can't know who has {shown}.")
         }
         [] => format!("Nobody asks for {shown} any more."),
@@ -91,7 +91,7 @@ fn summary(role: &Role) -> String {
 fn last_loss(past: &[JobChange]) -> Option<String> {
     let (from, cause) = past.iter().rev().find_map(|it| Some((it.from.as_ref()?, it.cause.as_deref())))?;
     matches!(cause?, "crashed" | "unreachable")
-        .then(|| format!("`gms why {from}` tells what happened to {from}."))
+        .then(|| format!("`gms why {}` tells what happened to {from}.", gms_text::argument(from)))
 }
 
 fn line(change: &JobChange) -> StoryLine {

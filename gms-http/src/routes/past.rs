@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use gms_api::convert::{damped, explain_damping, whole_millis};
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::event::{MemberStatus, State, Status};
-use gms_core::internal::{Service, Shown};
+use gms_core::internal::Service;
 
 use super::call::Call;
 use crate::archive::{Archive, Now, explain};
@@ -25,18 +25,29 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     let name = row.map_or(name, |row| row.member.name.clone());
     let doubted = row.filter(|row| row.status != MemberStatus::Alive);
     let known = app.control.member_list();
+    let shown = known.shown();
+    let held = shown.list.as_ref().and_then(|list| list.by_name(&name));
+    let service = match row {
+        Some(row) => Some(Service::of(&row.member, known.quiet())),
+        None => held.map(|member| Service::of(member, &shown.quiet)),
+    };
+    let distrusted = status.members.iter().filter(|row| shown.distrusted.contains(&row.member.id));
+    let peers = app.control.peer_report();
     let now = Now {
+        at_us: gms_core::clock::unix_us().try_into().unwrap_or(i64::MAX),
         me: &status.me.name,
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
-        service: row.map(|row| Service::of(&row.member, known.quiet())),
-        is_gray: row.is_some_and(|row| known.shown().is_gray(&row.member.id)),
+        service,
+        is_gray: row.is_some_and(|row| shown.is_gray(&row.member.id)),
+        alone_for_ms: distrusted.map(|row| whole_millis(row.silent_for)).min(),
+        has_split_off: peers.may_be_cut_off && !peers.held.is_empty(),
+        is_outside: status.view.is_none(),
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };
     match explain(&app.archive, &name, now) {
         Some(mut story) => {
-            allow_for_own_cut(&mut story, known.shown());
             if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
                 story.summary += &format!(" {}", note.what);
             }
@@ -53,12 +64,14 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
                 story.advice.push(format!("Other members had this address before: {former}."));
             }
             if name == now.me && status.members.len() > 1 && !now.is_cut_off {
-                story.advice.push(format!("Only other members see when {name} is quiet: ask one with --at."));
+                story
+                    .advice
+                    .push(format!("Only other members see when {name} is quiet: ask on another host."));
             }
             Ok(story)
         }
         None => Err(Problem::not_found(format!(
-            "{} has never seen a member {name:?}: {}, or ask a member that runs for longer, with --at",
+            "{} has never seen a member {name:?}: {}, or ask on a host whose member has run for longer",
             now.me,
             if name.parse::<SocketAddr>().is_ok() {
                 "try the address without its port"
@@ -66,18 +79,6 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
                 "check the name"
             }
         ))),
-    }
-}
-
-/// Keeps a story from blaming a member that is held as quiet: the fault may well be on this side.
-fn allow_for_own_cut(story: &mut Story, shown: &Shown) {
-    let (name, me) = (&story.member, &story.asked);
-    let listed = shown.list.as_ref().and_then(|list| list.by_name(name));
-    if !story.is_member && listed.is_some_and(|it| shown.quiet.contains(&it.id)) {
-        story.summary = format!(
-            "{name} is quiet, and {me} went on without it. {me} still lists it, because {me} itself may be cut off."
-        );
-        story.advice = vec![format!("Check the network of {me} first: run gms status there.")];
     }
 }
 

@@ -25,7 +25,7 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
             format!("does not run: other hosts have removed it, and only the crontab on {hosts} has it"),
             format!(
                 "remove its line there too, or let it run with gms jobs resume {}",
-                words::argument(role)
+                gms_text::argument(role)
             ),
         )
     } else {
@@ -86,7 +86,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
     if job.candidacies.is_empty() {
         let next = format!(
             "start gms cron (with the package: systemctl start gms-cron), or run gms jobs forget {}",
-            words::argument(&format!("crontab:{name}"))
+            gms_text::argument(&format!("crontab:{name}"))
         );
         add("job_ownerless", format!("No host runs the crontab {name:?}."), &next);
     }

@@ -38,7 +38,7 @@ pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> V
     // All shards of a group get the same words, so that readers can drop the repeats.
     let group = view.group_of(role);
     let name = group.map_or_else(|| label(role).into(), |group| format!("A shard of {}", label(group)));
-    let argument = words::argument(group.unwrap_or(role));
+    let argument = gms_text::argument(group.unwrap_or(role));
     let why = format!("gms why --role {argument}");
     let mut found = Problems { name, argument, why, list: Vec::new() };
     // Three methods share the failing hosts. `troubles` names those with a known cause. Of the
@@ -348,7 +348,7 @@ fn other_zone(conflict: &ScheduleConflict) -> Option<(&str, &str)> {
     let ((times, own), (usual_times, usual)) = (asked.rsplit_once(' ')?, there.rsplit_once(' ')?);
     // A library's schedule may be any text, and the advice is meant to be pasted.
     let is_zone = |word: &str| word == "UTC" || word.contains('/') && word.starts_with(char::is_uppercase);
-    (times == usual_times && is_zone(own) && is_zone(usual) && words::argument(usual) == usual)
+    (times == usual_times && is_zone(own) && is_zone(usual) && gms_text::argument(usual) == usual)
         .then_some((own, usual))
 }
 

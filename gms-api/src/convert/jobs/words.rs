@@ -124,10 +124,3 @@ pub(super) fn reason(cause: Cause, owner: &str) -> String {
         _ => format!("{owner} gave it up"),
     }
 }
-
-/// A name that can be pasted at the end of a command.
-pub(in crate::convert) fn argument(name: &str) -> String {
-    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
-    let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
-    if name.starts_with('-') { format!("-- {word}") } else { word }
-}

@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::{Facts, Grouping, port, span};
+use super::{Facts, Grouping, Words, port, span};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
 use crate::{AnswerKind, Seed, Verdict, Warning};
 
+const IF_IT_RUNS: &str = "If it runs, gms status there says what keeps it out.";
 const NEEDS_BOTH: &str = "They stay in contact over the other protocol, but a restarted member needs both.";
 
 /// Half of a members-only cluster fell silent, and this side has gone on without it.
@@ -71,7 +72,8 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             line(name, problem),
             vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
             format!(
-                "start or reconnect it (gms why {name} has the evidence); after a permanent loss, see gms seeds set --help"
+                "start or reconnect it (gms why {} has the evidence); after a permanent loss, see gms seeds set --help",
+                gms_text::argument(name)
             ),
         ),
         [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
@@ -95,20 +97,37 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     });
 }
 
-/// A voter is missing whose failure this member has not seen, as when the cluster has started again since.
+/// A voter has left, or this member has not seen it fail, as when the cluster has started again since.
 pub(super) fn vacant(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     for problem in grouping.find(&["seed_missing"]) {
         let is_vacant = |it: &&Seed| it.member.is_none() && problem.concerns(&it.name);
         let Some(seed) = facts.seeds.seeds.iter().find(is_vacant) else { continue };
+        if let Some(words) = left(facts, seed) {
+            grouping.add(words, |it| it == problem);
+            continue;
+        }
         let (mut summary, mut details, next) = problem.words();
         if let Some(name) = facts.voter_at(seed) {
             details.push(std::mem::replace(&mut summary, format!("{name} has not come back.")));
         }
         if !is_running(seed) {
-            details.push("If it runs, gms status there says what keeps it out.".into());
+            details.push(IF_IT_RUNS.into());
         }
         grouping.add((summary, details, next), |it| it == problem);
     }
+}
+
+/// Explains a vacant seed whose voter has left as planned, unless a process answers there again.
+fn left(facts: &Facts<'_>, seed: &Seed) -> Option<Words> {
+    let (name, at_ms) = facts.left_voters.get(&seed.name).filter(|_| !is_running(seed))?;
+    let summary =
+        format!("{name} ({}) left the cluster {} ago.", seed.name, span(facts.now_ms.saturating_sub(*at_ms)));
+    let mut details = Vec::new();
+    if cluster::has_majority(facts.view) {
+        details.push(format!("{name} is one of {} voters, so {}.", facts.view.quorum.seeds, margin(facts)));
+    }
+    details.push(IF_IT_RUNS.into());
+    Some((summary, details, "start it again; to retire it, see gms seeds set --help".into()))
 }
 
 /// Replicas are too few because some can't join. Starting more of them would not help.

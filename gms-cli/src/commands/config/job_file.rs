@@ -66,6 +66,9 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
 
 /// Returns what is wrong with one assignment, such as a misspelled name or an invalid value.
 fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
+    if let Err(why) = args::check_length(&format!("{name}={value}")) {
+        return Some(format!("{name}: {why}"));
+    }
     let lead = root.find_subcommand("lead")?;
     let Some(arg) = lead.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name)) else {
         return environment::near_miss(root, name);

@@ -120,6 +120,23 @@ mod tests {
     }
 
     #[test]
+    fn each_word_of_the_table_selects() {
+        let members: Vec<Member> = [
+            json!({ "id": "bad-link", "status": "alive", "quiet": true, "bad_link": true }),
+            json!({ "id": "leaving", "status": "alive", "service": "leaving" }),
+            json!({ "id": "unknown", "status": "unknown" }),
+        ]
+        .map(sample)
+        .into();
+        for member in &members {
+            let word = crate::render::status_cell(member);
+            assert_eq!(word, member.id);
+            let selected = select(&args(&format!("--status {word}")), &members, &Recent::default());
+            assert_eq!(selected, std::slice::from_ref(member));
+        }
+    }
+
+    #[test]
     fn quietness_alone_never_empties_a_list() {
         let flags = "--tag role=web --skip-quiet";
         assert_eq!(selected(flags, "ABCd", "ab"), "ab");

@@ -56,7 +56,9 @@ fn schedules(member: &Writer) -> Result<Vec<Role>, Failure> {
     }
     let mut all = member.ask(Client::owners)?;
     if all.stale == Some(true) {
-        return Err(Failure::fault("the member is not in contact with the cluster: ask another with --at"));
+        return Err(Failure::fault(
+            "the member is not in contact with the cluster: run this on another host",
+        ));
     }
     all.roles.retain(|role| role.job.as_ref().is_some_and(|job| job.schedule.is_some()));
     Ok(all.roles)

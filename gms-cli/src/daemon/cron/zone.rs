@@ -2,6 +2,7 @@
 //!
 //! Hosts compare their schedules as text, so the zone must have an IANA name.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use jiff::tz::TimeZone;
@@ -18,7 +19,7 @@ pub(super) fn forget() {
 }
 
 pub(super) fn of_host() -> Result<TimeZone, String> {
-    let Ok(zone) = TimeZone::try_system() else { return Ok(TimeZone::UTC) };
+    let Some(zone) = system() else { return Ok(TimeZone::UTC) };
     match zone.iana_name() {
         Some(name) => schedule::time_zone(name),
         None if agree(&zone, &TimeZone::UTC) => Ok(TimeZone::UTC),
@@ -32,9 +33,9 @@ pub(super) fn doubt() -> Option<String> {
     let why = match std::env::var_os("TZ") {
         Some(name) if name.to_str().is_some_and(|name| schedule::time_zone(name).is_ok()) => return None,
         // `TZ` may still be a valid POSIX rule or path, so warn only if the library rejects it.
-        Some(name) if !name.to_string_lossy().ends_with(LOCALTIME) => TimeZone::try_system()
-            .is_err()
-            .then(|| format!("this host knows no zone TZ={}", name.display()))?,
+        Some(name) if !name.to_string_lossy().ends_with(LOCALTIME) => {
+            system().is_none().then(|| format!("this host knows no zone TZ={}", name.display()))?
+        }
         _ => format!("{LOCALTIME} {}", file_doubt(Path::new(LOCALTIME), &zone)?),
     };
     Some(format!(
@@ -43,9 +44,28 @@ pub(super) fn doubt() -> Option<String> {
     ))
 }
 
+/// Returns the zone that the library finds. It would read any file in `TZ` to its end, so try that file first.
+fn system() -> Option<TimeZone> {
+    let name = std::env::var_os("TZ").unwrap_or_else(|| LOCALTIME.into());
+    let name = name.to_string_lossy();
+    let file = Path::new(name.strip_prefix(':').unwrap_or(&name));
+    // A name such as `UTC` comes before a file of that name.
+    let is_file = file.exists() && schedule::time_zone(&file.to_string_lossy()).is_err();
+    let is_endless =
+        |error: io::Error| matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::InvalidInput);
+    if is_file && read_rules(file).is_err_and(is_endless) {
+        return None;
+    }
+    TimeZone::try_system().ok()
+}
+
+fn read_rules(file: &Path) -> io::Result<Vec<u8>> {
+    gms_text::bytes_from(gms_text::open_plain(file)?, gms_text::limits::ZONE)
+}
+
 fn file_doubt(file: &Path, zone: &TimeZone) -> Option<&'static str> {
     file.symlink_metadata().ok()?;
-    match std::fs::read(file).ok().and_then(|rules| TimeZone::tzif("local", &rules).ok()) {
+    match read_rules(file).ok().and_then(|rules| TimeZone::tzif("local", &rules).ok()) {
         // A mount follows the link, so a container has its host's rules under the name UTC.
         Some(rules) => (!agree(&rules, zone)).then_some("has the rules of another zone than it names"),
         None if file.read_link().is_ok_and(|target| target.ends_with("UTC")) => None,

@@ -1,4 +1,7 @@
 //! `--health-cmd`: runs the health check of a job or of a member, and reports each new verdict.
+//!
+//! The first check decides alone, and a service that is still coming up fails it. So that failure becomes a
+//! warning only after as many checks as it takes to fail a running service.
 
 use std::convert::Infallible;
 use std::io;
@@ -32,35 +35,61 @@ struct CheckThread {
     ended: oneshot::Receiver<()>,
 }
 
+/// What is checked, and what the log says of it.
+pub(in crate::daemon) struct Subject {
+    pub(in crate::daemon) name: String,
+    pub(in crate::daemon) is_job: bool,
+    /// The line for a passed check.
+    pub(in crate::daemon) passing: &'static str,
+    /// The effect of a failed check.
+    pub(in crate::daemon) failing: &'static str,
+}
+
+impl Subject {
+    /// Only the log gets a check's output, which may hold secrets.
+    fn log(&self, result: &Result<(), Failed>, is_starting: bool) {
+        let role = self.is_job.then_some(self.name.as_str());
+        let effect = self.failing;
+        match result {
+            Ok(()) => tracing::info!(role, "{}", self.passing),
+            Err(Failed { why, stdout, stderr, .. }) if is_starting => {
+                tracing::info!(role, stdout, stderr, "{why}: {effect} until it passes")
+            }
+            Err(Failed { why, stdout, stderr, .. }) => {
+                tracing::warn!(role, stdout, stderr, "{why}: {effect}")
+            }
+        }
+    }
+}
+
 impl Checker {
     pub(super) fn start(id: JobId, job: &Job, inputs: &Inputs) -> io::Result<Self> {
         let Some((command, args)) = job.health.clone() else { return Ok(Self(None)) };
-        let (role, inputs) = (job.spec.name.clone(), inputs.clone());
-        Self::spawn(role.clone(), command, args, move |result| {
-            match &result {
-                Ok(()) => tracing::info!(role, "the health check passes: this host is a candidate"),
-                // Only the log gets the output, which may hold secrets.
-                Err(Failed { why, stderr, .. }) => {
-                    tracing::warn!(role, stderr, "{why}: this host is no candidate")
-                }
-            }
-            drop(inputs.send(Input::Job(id, JobInput::Health(result.map_err(|failed| failed.why)))));
+        let inputs = inputs.clone();
+        let subject = Subject {
+            name: job.spec.name.clone(),
+            is_job: true,
+            passing: "the health check passes: this host is a candidate",
+            failing: "this host is no candidate",
+        };
+        Self::spawn(subject, command, args, move |result| {
+            drop(inputs.send(Input::Job(id, JobInput::Health(result))));
         })
     }
 
-    /// Checks the job or member `name`, and calls `tell` with the first verdict and each change.
+    /// Checks a job or member. Logs the first verdict and each change, and passes them to `tell`.
     pub(in crate::daemon) fn spawn(
-        name: String,
+        subject: Subject,
         command: String,
         args: HealthArgs,
-        tell: impl Fn(Result<(), Failed>) + Send + 'static,
+        tell: impl Fn(Result<(), String>) + Send + 'static,
     ) -> io::Result<Self> {
         let (stop, stopped) = oneshot::channel();
         let ended = on_own_thread("gms-health", async move {
             // A client's thread is real-time already, and such a thread passes no nice value on.
             let _ = inherited::set_nice(inherited::nice());
             tokio::select! {
-                never = keep_checking(&name, &command, &args, tell) => match never {},
+                never = keep_checking(&subject, &command, &args, tell) => match never {},
                 _ = stopped => {}
             }
         })?;
@@ -77,18 +106,30 @@ impl Checker {
 }
 
 async fn keep_checking(
-    name: &str,
+    subject: &Subject,
     command: &str,
     args: &HealthArgs,
-    tell: impl Fn(Result<(), Failed>),
+    tell: impl Fn(Result<(), String>),
 ) -> Infallible {
     let mut verdict = Verdict::default();
+    // How many more checks may fail before the start is over.
+    let mut patience = args.health_fall;
     loop {
         let next = sleep(args.health_interval);
-        let result = check(name, command, args.health_timeout).await;
+        let result = check(&subject.name, command, args.health_timeout).await;
         let needed_in_a_row = if result.is_ok() { args.health_rise } else { args.health_fall };
-        if verdict.count(result.is_ok(), needed_in_a_row) {
-            tell(result);
+        let is_new_verdict = verdict.count(result.is_ok(), needed_in_a_row);
+        let was_starting = patience > 0;
+        patience = match &result {
+            Ok(()) if !is_new_verdict => patience,
+            Err(failed) if failed.is_own_verdict() => patience.saturating_sub(1),
+            _ => 0,
+        };
+        if is_new_verdict {
+            subject.log(&result, patience > 0);
+            tell(result.map_err(|failed| failed.why));
+        } else if was_starting && patience == 0 {
+            subject.log(&result, false);
         }
         next.await;
     }
@@ -99,7 +140,7 @@ async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> 
     command.args(["-c", WATCHED, "gms-check", text]).envs(inherited::lost_variables());
     // These variables keep the check from being killed as a leftover of the job's program.
     command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     Hook { timeout, input: None, kills_leftovers: true }.run(&mut command).await.map_err(|failed| {
         let why = if failed.exit_code.is_some()
             && let Some(mistake) = script_mistake(text)

@@ -11,8 +11,7 @@ use gms_core::{Builder, Gms};
 use tokio::sync::watch;
 
 use crate::args::RunArgs;
-use crate::daemon::hook::Failed;
-use crate::daemon::jobs::Checker;
+use crate::daemon::jobs::{Checker, Subject};
 use crate::exit::{Failure, no_thread};
 
 /// The pause after the member has refused the tag.
@@ -43,17 +42,16 @@ pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failur
     let Some((command, settings)) = args.service.check() else { return Ok(None) };
     let (passes, verdicts) = watch::channel(false);
     tokio::spawn(publish(gms.clone(), verdicts));
-    let tell = move |result: Result<(), Failed>| {
-        passes.send_replace(result.is_ok());
-        match result {
-            Ok(()) => tracing::info!("the health check passes"),
-            // Only the log gets the output, which may hold secrets.
-            Err(Failed { why, stderr, .. }) => {
-                tracing::warn!(stderr, "{why}: this member is marked as failing")
-            }
-        }
+    let subject = Subject {
+        name: gms.me().name.clone(),
+        is_job: false,
+        passing: "the health check passes",
+        failing: "this member is marked as failing",
     };
-    Checker::spawn(gms.me().name.clone(), command, settings, tell).map(Some).map_err(no_thread)
+    let tell = move |result: Result<(), String>| {
+        passes.send_replace(result.is_ok());
+    };
+    Checker::spawn(subject, command, settings, tell).map(Some).map_err(no_thread)
 }
 
 async fn publish(gms: Gms, mut verdicts: watch::Receiver<bool>) {

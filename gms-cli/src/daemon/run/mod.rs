@@ -142,6 +142,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
         }
         opened => opened?,
     };
+    make_state_dir(args);
     if let Some(file) = &args.outside.history_file {
         options = options.history_file(file)?;
     }
@@ -185,6 +186,23 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     }
     let files = reload::Files::new(args, transport.secrets(args));
     Ok(Prepared { http, socket, bind, transport, builder, trace, options, files, operators })
+}
+
+/// Creates the state directory before the member does, if other files are to be opened in it.
+fn make_state_dir(args: &RunArgs) {
+    let Some(dir) = args.member.state_dir.as_ref().and_then(|dir| std::path::absolute(dir).ok()) else {
+        return;
+    };
+    let files = [&args.outside.history_file, &args.outside.trace, &args.member.token_file];
+    if !files.into_iter().flatten().any(|file| crate::files::is_in(file, &dir)) {
+        return;
+    }
+    let missing: Vec<&Path> = dir.ancestors().take_while(|folder| !folder.exists()).collect();
+    // The first file to be opened there reports a failure.
+    let _ = std::fs::create_dir_all(&dir);
+    for folder in missing {
+        let _ = std::fs::File::open(folder).and_then(|opened| crate::files::sync(&opened, folder));
+    }
 }
 
 /// Runs `prepare` on another thread, and gives up if `told` completes first.
@@ -287,7 +305,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
 fn open_trace(file: &Path) -> Result<Option<(JsonTrace, LineSink)>, Failure> {
     use std::io::ErrorKind::{QuotaExceeded, StorageFull};
     let cause = |error| format!("--trace {} can't be written ({error})", file.display());
-    match std::fs::File::create(file).and_then(JsonTrace::to_file) {
+    match gms_text::create(file).and_then(JsonTrace::to_file) {
         Ok(opened) => Ok(Some(opened)),
         Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => {
             tracing::warn!("{}: the member runs without a trace", cause(error));

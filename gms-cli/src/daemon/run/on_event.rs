@@ -64,10 +64,9 @@ impl OnEvent {
 fn report(remarks: &mut Remarks, result: Result<(), Failed>) {
     remarks.warnings.retain(|it| it.kind != "alarm_failing");
     remarks.notes.retain(|it| it.kind != "hook_exited");
-    let Err(Failed { why, exit_code, .. }) = result else { return };
-    let what = format!("The program of --on-event {why}.");
-    // A shell exits with 126 or 127 if it can't start a command.
-    if matches!(exit_code, None | Some(126 | 127)) {
+    let Err(failed) = result else { return };
+    let what = format!("The program of --on-event {}.", failed.why);
+    if !failed.is_own_verdict() {
         let next = "repair it; the next event tries it again, and a reload clears this";
         remarks.warnings.push(warning("alarm_failing", &what, next));
     } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use gms_api::{Event, EventKind, JobChangeKind};
+use gms_api::{Changes, Event, EventKind, JobChangeKind, ViewSummary};
 use gms_core::{EventStream, StampedEvent};
 use gms_http::daemon::{LineSink, Lines as _, Recorder, Remarks};
 use tokio::sync::watch;
@@ -160,6 +160,8 @@ fn lagged(missed: u64) -> String {
 fn sentence(event: &Event, has_program: bool) -> Option<String> {
     let mut kind = event.kind.clone();
     match &mut kind {
+        // The line of `joined` has named the same members.
+        EventKind::ViewInstalled { view, changes, .. } if is_plain_first_view(view, changes) => return None,
         EventKind::ViewInstalled { changes, .. } if has_program => {
             changes
                 .jobs
@@ -170,4 +172,9 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
         _ => {}
     }
     keep_news(&mut kind).then(|| kind.sentence())
+}
+
+fn is_plain_first_view(view: &ViewSummary, changes: &Changes) -> bool {
+    let lists_all_as_joined = !view.members.is_empty() && changes.joined.len() == view.members.len();
+    lists_all_as_joined && changes.departed().next().is_none() && changes.jobs.is_empty()
 }

@@ -29,7 +29,7 @@ const LEFT_OUT_MAX: usize = 10;
 
 pub(crate) fn command(args: &DiagramArgs) -> Result<Code, Failure> {
     let format = args.out.as_deref().map(|file| Format::of("--out", file)).transpose()?;
-    let traces = Traces::read(&args.traces)?;
+    let traces = read(args)?;
     let (sequence, notes) = draw(&traces, args)?;
     if let (Some(file), Some(format)) = (&args.out, format) {
         format.write("--out", file, &sequence)?;
@@ -38,6 +38,31 @@ pub(crate) fn command(args: &DiagramArgs) -> Result<Code, Failure> {
     }
     output::line(&notes.join("\n"))?;
     Ok(Code::Success)
+}
+
+/// Reads as much of the traces as the flags need.
+fn read(args: &DiagramArgs) -> Result<Traces, Failure> {
+    let files = &args.traces;
+    if !is_time_chosen(args) {
+        return Traces::read(files, None);
+    }
+    let mut span = None;
+    // A time of day gets its date from the traces, so they are read twice. A pipe does not allow that.
+    if [args.from, args.to].iter().any(|it| matches!(it, Some(Moment::OfDay(_)))) {
+        if !files.iter().all(|file| file.is_file()) {
+            return Traces::read(files, None);
+        }
+        span = Traces::read(files, Some(u64::MAX..=u64::MAX))?.span;
+    }
+    let (first, last) = span.unwrap_or_default();
+    let from_ns = args.from.map_or(0, |moment| nearest(moment, first, last));
+    let to_ns = args.to.map_or(u64::MAX, |moment| nearest(moment, first, last));
+    Traces::read(files, Some(from_ns..=to_ns))
+}
+
+/// Whether the flags name the time to draw, and not just a time in which to look for an incident.
+const fn is_time_chosen(args: &DiagramArgs) -> bool {
+    args.around.is_none() && (args.from.is_some() || args.to.is_some())
 }
 
 /// Which part is drawn.
@@ -77,7 +102,10 @@ pub(super) fn draw(traces: &Traces, args: &DiagramArgs) -> Result<(Sequence, Vec
         let rest = sequence.rows.len() - ROWS_MAX;
         sequence.rows.truncate(ROWS_MAX);
         let at = part.window.zero_ns.saturating_add_signed(last);
-        notes.push(format!("{rest} more rows did not fit. They begin at --from {}.", stamp(at)));
+        let bound = if traces.cut_at.is_some() { "At least " } else { "" };
+        notes.push(format!("{bound}{rest} more rows did not fit. They begin at --from {}.", stamp(at)));
+    } else if let Some(at) = traces.cut_at {
+        notes.push(format!("More rows did not fit. They begin at --from {}.", stamp(at)));
     }
     notes.extend(traces.gaps.iter().cloned());
     notes.extend(members_left_out(traces, &order, &shown));
@@ -87,8 +115,7 @@ pub(super) fn draw(traces: &Traces, args: &DiagramArgs) -> Result<(Sequence, Vec
 
 /// The part that the flags name, or the last incident that matters most.
 fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Result<Part<'a>, Failure> {
-    let times = || traces.lines().map(|line| line.at_ns);
-    let (first, last) = (times().min().unwrap_or_default(), times().max().unwrap_or_default());
+    let (first, last) = traces.span.unwrap_or_default();
     let from_ns = args.from.map_or(first, |moment| nearest(moment, first, last).max(first));
     let to_ns = args.to.map_or(last, |moment| nearest(moment, first, last));
     if from_ns > last || to_ns < first {
@@ -98,8 +125,8 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
             stamp(last)
         )));
     }
-    let window = Window { from_ns, to_ns, zero_ns: from_ns };
-    if args.around.is_none() && (args.from.is_some() || args.to.is_some()) {
+    let window = Window { from_ns, to_ns: traces.cut_at.unwrap_or(to_ns), zero_ns: from_ns };
+    if is_time_chosen(args) {
         return Ok(Part { window, incident: None });
     }
     let is_meant = |it: &&Incident| args.around.as_ref().is_none_or(|name| it.is_about(name));

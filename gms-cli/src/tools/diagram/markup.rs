@@ -53,14 +53,19 @@ fn escape_mermaid(text: &str) -> String {
     out
 }
 
-/// Quotes, and the backslash that starts PlantUML's own escapes, as characters that have no meaning to it.
+/// Characters with a meaning to PlantUML as their code points. It reads most signs as markup if they are doubled.
 fn escape_plantuml(text: &str) -> String {
-    text.chars()
-        .map(|c| match c {
-            '"' => '\'',
-            '\\' => '/',
-            c if c.is_control() => ' ',
-            c => c,
-        })
-        .collect()
+    let mut out = String::new();
+    let mut previous = None;
+    for c in text.chars() {
+        let is_harmless = c.is_alphanumeric() || " (),:+".contains(c);
+        let is_single = "-_.".contains(c) && previous != Some(c);
+        match c {
+            c if c.is_control() => out.push(' '),
+            c if is_harmless || is_single || !c.is_ascii() => out.push(c),
+            c => out.push_str(&format!("<U+{:04X}>", u32::from(c))),
+        }
+        previous = Some(c);
+    }
+    out
 }

@@ -9,6 +9,7 @@ mod svg;
 mod text;
 mod traces;
 
+use std::io::Write as _;
 use std::path::Path;
 
 use crate::exit::Failure;
@@ -51,9 +52,14 @@ impl Format {
     ///
     /// The file can't be written.
     pub(crate) fn write(self, flag: &str, file: &Path, sequence: &Sequence) -> Result<(), Failure> {
-        std::fs::write(file, self.render(sequence)).map_err(|error| {
-            Failure::fault(format!("{flag} {} can't be written ({error}): name another file", file.display()))
-        })
+        gms_text::create(file).and_then(|mut it| it.write_all(self.render(sequence).as_bytes())).map_err(
+            |error| {
+                Failure::fault(format!(
+                    "{flag} {} can't be written ({error}): name another file",
+                    file.display()
+                ))
+            },
+        )
     }
 
     /// The diagram in this format.

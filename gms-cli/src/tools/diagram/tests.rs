@@ -125,6 +125,14 @@ note over L1 : +200.000 ms installs view 3, crashed c
 }
 
 #[test]
+fn plantuml_takes_no_name_for_markup() {
+    let mut sequence = death();
+    sequence.lanes[0] = "web--eu-1 <b>".into();
+    let text = Format::PlantUml.render(&sequence);
+    assert!(text.contains("participant \"web-<U+002D>eu-1 <U+003C>b<U+003E>\" as L0"), "{text}");
+}
+
+#[test]
 fn a_picture_shows_each_row_once_and_escapes_names() {
     let mut sequence = death();
     sequence.lanes[0] = "<a&b>".into();

@@ -2,9 +2,12 @@
 //!
 //! A line's time counts from its machine's boot. Adding the boot's wall-clock time makes the files
 //! comparable.
+//!
+//! Most of a trace are messages. If the user has chosen a time, only those near it are kept.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use gms_text::{Lines, Skipped};
@@ -22,6 +25,11 @@ const NAME_BYTES_MAX: usize = 256;
 /// Clocks that started this close together are the same: two machines hardly ever boot at the same moment.
 const SAME_CLOCK_NS: u64 = 100_000_000;
 
+/// How far outside the chosen time messages are kept, so that those inside find their other half.
+const MARGIN_NS: u64 = 10_000_000_000;
+/// How many messages of the chosen time are kept of each file: far more than a diagram has rows.
+pub(super) const MESSAGES_MAX: usize = 20_000;
+
 /// The contents of all trace files.
 #[derive(Debug, Default)]
 pub(super) struct Traces {
@@ -29,18 +37,24 @@ pub(super) struct Traces {
     pub(super) members: BTreeMap<String, Vec<Line>>,
     /// What the files lack, as sentences.
     pub(super) gaps: Vec<String>,
+    /// The times of the first and the last line that a diagram could show, whether kept or not.
+    pub(super) span: Option<(u64, u64)>,
+    /// The time from which messages are missing, because there were too many.
+    pub(super) cut_at: Option<u64>,
+    /// The time whose messages are wanted, or `None` for all.
+    chosen: Option<RangeInclusive<u64>>,
     /// When the clocks of the machines started, by the wall clock.
     clocks: Vec<u64>,
 }
 
 impl Traces {
-    /// Reads all files.
+    /// Reads all files. With a `chosen` time, it keeps only the events of other times.
     ///
     /// # Errors
     ///
     /// A file can't be read, or is no trace.
-    pub(super) fn read(files: &[PathBuf]) -> Result<Self, Failure> {
-        let mut traces = Self::default();
+    pub(super) fn read(files: &[PathBuf], chosen: Option<RangeInclusive<u64>>) -> Result<Self, Failure> {
+        let mut traces = Self { chosen, ..Self::default() };
         for file in files {
             let opened = gms_text::open(file).and_then(gms_text::transcode);
             traces.add(file, opened.map_err(|error| unreadable(file, &error))?)?;
@@ -69,6 +83,7 @@ impl Traces {
     fn add(&mut self, file: &Path, reader: impl BufRead) -> Result<(), Failure> {
         let mut clock = None;
         let mut is_trace = false;
+        let mut messages = 0;
         let mut skipped = Skipped::default();
         for read in Lines::new(reader) {
             let read = read.map_err(|error| unreadable(file, &error))?;
@@ -92,7 +107,7 @@ impl Traces {
                 Some(mut line) if is_drawn(&line) => {
                     let started = *clock.get_or_insert_with(|| self.boot_time_of(&line));
                     line.at_ns = line.at_ns.saturating_add(started).min(NUMBER_MAX);
-                    self.members.entry(line.me.clone()).or_default().push(line);
+                    self.take(line, &mut messages);
                 }
                 _ => {}
             }
@@ -101,6 +116,27 @@ impl Traces {
             self.gaps.push(format!("{}: {skipped}.", file.display()));
         }
         if is_trace { Ok(()) } else { Err(no_trace(file)) }
+    }
+
+    /// Keeps a line if it is needed. `messages` counts those of its file in the chosen time.
+    fn take(&mut self, line: Line, messages: &mut usize) {
+        let at = line.at_ns;
+        self.span = Some(self.span.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
+        let lines = self.members.entry(line.me.clone()).or_default();
+        if let Some(chosen) = &self.chosen
+            && !matches!(line.step.as_str(), "incarnation" | "event")
+        {
+            *messages += usize::from(chosen.contains(&at));
+            if *messages > MESSAGES_MAX {
+                self.cut_at = Some(self.cut_at.map_or(at, |cut| cut.min(at)));
+                return;
+            }
+            if at.saturating_add(MARGIN_NS) < *chosen.start() || at.saturating_sub(MARGIN_NS) > *chosen.end()
+            {
+                return;
+            }
+        }
+        lines.push(line);
     }
 
     /// When the clock of this line's machine started.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use gms_core::config::MEMBERS_MAX;
 use gms_sim::network::HOSTS_MAX;
 use gms_sim::published::{self, Check};
 use gms_sim::scenario::{Fault, Scenario, Start, Step};
@@ -97,7 +98,14 @@ impl Plan {
         if seed.checked_add(args.seeds.unwrap_or(0)).is_none() {
             return Err(Failure::usage(format!("--seed {seed}: not so many seeds follow, begin lower")));
         }
-        plan.scenario(seed)?.validate().map_err(|error| Failure::usage(error.to_string()))?;
+        let scenario = plan.scenario(seed)?;
+        scenario.validate().map_err(|error| Failure::usage(error.to_string()))?;
+        if scenario.members > MEMBERS_MAX {
+            let members = scenario.members;
+            output::warn(&format!(
+                "a real cluster admits {MEMBERS_MAX} members: only the simulator runs {members}"
+            ));
+        }
         Ok(plan)
     }
 

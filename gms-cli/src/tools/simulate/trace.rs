@@ -108,7 +108,7 @@ impl TraceFile {
     ///
     /// It can't be made.
     pub(super) fn create(path: &Path) -> Result<Self, Failure> {
-        let file = File::create(path).map_err(|error| {
+        let file = gms_text::create(path).map_err(|error| {
             Failure::usage(format!(
                 "--trace {} can't be written ({error}): name a file in a writable place",
                 path.display()

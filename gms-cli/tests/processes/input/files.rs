@@ -87,6 +87,8 @@ fn costly_content_gets_a_short_refusal() {
         (config, format!("{} = 1", "k".repeat(1 << 19)), "there is no setting"),
         (config, format!("profile = '{}'", "k".repeat(1 << 19)), "possible values"),
         (config, format!("name = '{}'", "k".repeat(1 << 19)), "1 to 64 bytes"),
+        (config, format!("member_health_cmd = '{}'", "k".repeat(200_000)), "128 KiB"),
+        (config, format!("COMMAND={}", "k".repeat(200_000)), "128 KiB"),
         (scenario, format!("{} = 1", "k".repeat(1 << 19)), "unknown key"),
         (scenario, fault.repeat(1000), "more than 1000000 hosts"),
     ] {
@@ -94,6 +96,33 @@ fn costly_content_gets_a_short_refusal() {
         let said = says(&mut capped(&folder, &format!("exec \"$0\" {command} big")), 2, cause);
         assert!(said.len() < 1500, "{said:.2000}");
     }
+}
+
+#[test]
+fn an_unread_pipe_is_refused() {
+    let folder = Folder::new();
+    says(&mut capped(&folder, "mkfifo a.svg"), 0, "");
+    let writers = [
+        (format!("{RUN} --trace a.svg"), 1),
+        ("simulate --trace a.svg".into(), 2),
+        ("diagram a.jsonl --out a.svg".into(), 1),
+    ];
+    side_by_side(writers, |(line, code)| drop(folder.says(&line, code, "a pipe that nobody reads")));
+}
+
+#[test]
+fn an_endless_time_zone_is_ignored() {
+    let folder = Folder::new();
+    folder.write("tab", "0 3 * * * true\n");
+    says(&mut capped(&folder, "TZ=/dev/zero exec \"$0\" cron tab --check"), 0, "knows no zone TZ=/dev/zero");
+}
+
+#[test]
+fn files_may_lie_in_a_new_state_directory() {
+    let folder = Folder::new();
+    folder.write("new.toml", "state_dir = 'new/s'\nhistory_file = 'new/s/history'");
+    folder.says("config check new.toml", 0, "is correct");
+    folder.member("--state-dir new/s --history-file new/s/history").wait_event("joined");
 }
 
 #[test]

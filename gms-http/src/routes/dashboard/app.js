@@ -17,6 +17,8 @@ const NAMES_MAX = 128;
 const ALL_HEARD_MAX = 32;
 // How many quiet members the headline names.
 const NAMED_MAX = 5;
+// How many lines of a member's story are shown.
+const STORY_LINES_MAX = 8;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
 // Steps of the protocol. Another event says what each one means for the cluster.
@@ -28,8 +30,8 @@ let chosen = null;
 // The places of the ring, each with a member's name and the time when it was last listed.
 let slots = [];
 const deaths = new Map();
-// The last result of each member's health check that an event has shown.
-const checks = new Map();
+// What `gms why` says of the chosen member.
+let story = null;
 
 async function get(path) {
   const answer = await fetch(BASE + path, { signal: AbortSignal.timeout(5000) });
@@ -55,9 +57,11 @@ async function refresh() {
     takeTimeline(answers[2]);
     draw();
     showHealth(answers[3]);
+    await askWhy();
   } catch (error) {
     const outdated = (role) => ({ ...role, stale: true, job: null, owner: null, last_owner: role.owner ?? role.last_owner });
     roles = { roles: roles.roles.map(outdated), stale: true };
+    story = null;
     if (view) {
       view.stale = true;
       for (const member of view.members) member.status = "unknown";
@@ -68,6 +72,11 @@ async function refresh() {
   asking = false;
   timer = setTimeout(refresh, again ? 0 : QUIET_MS);
   again = false;
+}
+
+async function askWhy() {
+  story = chosen === null ? null : await get(`/v1/explain/${encodeURIComponent(chosen)}`).catch(() => null);
+  drawChosen();
 }
 
 function takeView(next) {
@@ -121,8 +130,9 @@ const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft"
 
 const adviceOf = ({ details, next }) => [...details, `Next: ${next}.`].join(" ");
 
-function judge(tone, verdict, advice, others = []) {
-  const lines = others.map((cause) => node("li", {}, node("span", { class: "doubt" }, cause.summary), node("span", { class: "soft" }, ` ${adviceOf(cause)}`)));
+const causeLine = (cause) => node("li", {}, node("span", { class: "doubt" }, cause.summary), node("span", { class: "soft" }, ` ${adviceOf(cause)}`));
+
+function judge(tone, verdict, advice, lines = []) {
   const text = lines.map((line) => line.textContent).join("");
   if ($("problems").textContent !== text) $("problems").replaceChildren(...lines);
   $("verdict").className = tone;
@@ -144,15 +154,15 @@ function showHealth({ health, diagnosis: { headline, causes: [worst, ...others],
   const quiet = view.members.filter(({ status }) => status === "quiet").map(({ name }) => name).sort();
   if (worst) {
     const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
-    return judge(tone, withQuiet(`${word}: ${headline}`, quiet), adviceOf(worst), others);
+    return judge(tone, withQuiet(`${word}: ${headline}`, quiet), adviceOf(worst), others.map(causeLine));
   }
   // These don't harm the cluster, so status stays healthy. But a green page would hide them.
   const hasTrouble = quiet.length || view.members.some(({ service }) => ["failing", "quiet"].includes(service));
-  judge(hasTrouble ? "doubt" : "alive", quiet.length ? withQuiet(`${headline}.`, quiet) : `Healthy: ${headline}.`, [
+  judge(hasTrouble ? "doubt" : "alive", quiet.length ? withQuiet(`${headline}.`, quiet) : `Healthy: ${headline}.`, "", [
     ...one_host.map((phrase) => `One host: ${phrase}.`),
     // These two pass by themselves.
     ...notes.map(({ kind, what, next }) => ["member_missing", "voters_changing"].includes(kind) ? what : `${what} Next: ${next}.`),
-  ].join(" "));
+  ].map((text) => node("li", { class: "soft" }, text)));
 }
 
 function draw() {
@@ -282,7 +292,7 @@ function drawDeaths() {
   const rows = [...deaths.values()].sort((one, other) => other.at.localeCompare(one.at)).slice(0, ROWS_MAX);
   $("dead").hidden = !rows.length;
   $("deaths").replaceChildren(...rows.map(({ name, at, cause, detail }) => node("tr", {},
-    node("td", { class: listed.has(name) ? "soft" : "gone" }, name),
+    node("td", {}, node("button", { class: listed.has(name) ? "soft" : "gone", onclick: () => choose(name) }, name)),
     node("td", {}, node("time", { datetime: at }, clock(at))),
     node("td", { class: "wrap", title: detail }, cause + (listed.has(name) && !view.stale ? " It is back." : "")))));
 }
@@ -290,6 +300,16 @@ function drawDeaths() {
 function choose(name) {
   chosen = chosen === name ? null : name;
   draw();
+  refresh();
+}
+
+// The last lines of a story, with the absences among them.
+function storyNodes({ summary, story: lines, absences = [], advice }) {
+  // Nearly every verdict comes before the answer of a second prober. `gms why` omits that too.
+  const news = lines.filter(({ text }) => !text.endsWith("had not answered by then."));
+  const timeline = [...news, ...absences].sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
+  const items = timeline.slice(-STORY_LINES_MAX).map(({ at, text }) => node("li", {}, node("time", { datetime: at }, clock(at)), text));
+  return [node("p", { class: "name" }, summary), node("ol", {}, ...items), ...advice.map((text) => node("p", { class: "soft" }, text))];
 }
 
 function drawChosen() {
@@ -299,20 +319,11 @@ function drawChosen() {
     ...(member.seed && !view.voters && { Seed: member.seed }),
     "Watched by": member.watched_by ?? "nobody",
     Tags: tagsOf(member).join(", ") || "none" } : {};
-  const text = JSON.stringify(facts);
+  const told = story?.member === chosen ? story : null;
+  const text = JSON.stringify([facts, told]);
   if ($("chosen").dataset.shown === text) return;
   $("chosen").dataset.shown = text;
-  $("chosen").replaceChildren(node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
-}
-
-// Returns a phrase for each health check that has a new result.
-function checkChanges({ joined = [], retagged = [] }) {
-  joined.forEach((name) => checks.delete(name));
-  return retagged.flatMap(({ member, tags }) => {
-    const [before, result] = [checks.get(member), "gms.unchecked" in tags ? undefined : tags["gms.health"]];
-    checks.set(member, result);
-    return result && result !== before ? [`${member} ${result === "passing" ? "passes" : "fails"} its health check`] : [];
-  });
+  $("chosen").replaceChildren(...(told ? storyNodes(told) : []), node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
 }
 
 // An event's own text has all the evidence, which is too much for a list.
@@ -324,25 +335,18 @@ function briefly({ event, member, evidence, text }) {
 }
 
 function happened(event) {
-  if (UNLISTED.includes(event.event)) return;
-  // A member that was only silent may still run, so "crashed" would say too much.
-  const parts = ["joined", "left", "crashed", "expelled", "gone"].filter((how) => event[how]?.length)
-    .map((how) => `${how === "crashed" ? "failed" : how}: ${event[how].join(", ")}`);
-  const jobs = (event.jobs ?? []).filter((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
-  const isOnlyTags = event.event === "view_installed" && !jobs.length && !parts.length;
-  parts.push(...checkChanges(event));
-  // Each run and each lock takes two views or more, which would push out all other events.
-  if (isOnlyTags && !parts.length) return;
-  const text = isOnlyTags ? parts.join("; ") : briefly(event);
-  $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), text));
+  // Each new cluster turns joiners away for a moment. `is_passing_refusal` has the same rule.
+  if (UNLISTED.includes(event.event) || (event.event === "joiner_refused" && event.reason.includes("no contact with a majority"))) return;
+  if (event.event === "view_installed") {
+    noteDeaths(event);
+    const hasMembers = ["joined", "left", "crashed", "expelled", "gone"].some((how) => event[how]?.length);
+    const hasJobs = event.jobs?.some((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
+    const hasChecks = event.retagged?.some((change) => "check_passes" in change);
+    // Each run and each lock takes two views or more, which would push out all other events.
+    if (!hasMembers && !hasJobs && !hasChecks) return;
+  }
+  $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), briefly(event)));
   if ($("events").childElementCount > LINES_MAX) $("events").lastElementChild.remove();
-  if (event.event !== "view_installed") return;
-  parts.push(...jobs.slice(0, MOVES_SHOWN).map((job) => job.text));
-  if (jobs.length > MOVES_SHOWN) parts.push(`${jobs.length - MOVES_SHOWN} more about jobs`);
-  $("views").prepend(node("tr", {}, node("td", { class: "number" }, String(event.view)), node("td", {}, clock(event.at)),
-    node("td", { class: "wrap" }, parts.join("; "))));
-  if ($("views").childElementCount > LINES_MAX) $("views").lastElementChild.remove();
-  noteDeaths(event);
 }
 
 // The browser's EventSource can't ask for past events, so the stream is read by hand.

@@ -102,7 +102,7 @@ impl<'a> Here<'a> {
         } else if self.args.join.is_empty() {
             "add its --join to check the seeds"
         } else {
-            "see what each seed answers"
+            "start the voters that are down, and follow this report's advice on the others"
         };
         match &info.membership {
             Some(membership) if membership.isolated => {

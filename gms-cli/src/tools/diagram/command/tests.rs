@@ -6,6 +6,7 @@ use clap::Parser as _;
 
 use super::*;
 use crate::args::{Cli, Command};
+use crate::tools::diagram::traces::MESSAGES_MAX;
 
 /// 14:00:00 on some day.
 const START_S: u64 = 1_767_362_400;
@@ -25,7 +26,7 @@ fn drawn(file: &tempfile::NamedTempFile, flags: &[&str]) -> Result<(String, Stri
     let file = file.path().to_str().unwrap();
     let cli = Cli::parse_from([&["gms", "diagram", file], flags].concat());
     let Command::Diagram(args) = cli.command else { panic!("another command") };
-    let (sequence, notes) = draw(&Traces::read(&args.traces)?, &args)?;
+    let (sequence, notes) = draw(&read(&args)?, &args)?;
     Ok((text(&sequence), notes.join("\n")))
 }
 
@@ -74,7 +75,7 @@ fn machines_are_compared_by_their_wall_clocks() {
         files.push(file);
     }
     let paths: Vec<_> = files.iter().map(|file| file.path().to_owned()).collect();
-    let traces = Traces::read(&paths).unwrap();
+    let traces = Traces::read(&paths, None).unwrap();
     let times: Vec<u64> = traces.lines().map(|line| line.at_ns / 1_000_000 - START_S * 1000).collect();
     assert_eq!(times, [0, 0, 3, 3]);
 }
@@ -133,4 +134,20 @@ fn a_last_line_that_is_cut_is_told() {
     file.write_all(br#"{"at_ns":12,"#).unwrap();
     let (_, notes) = drawn(&file, &[]).unwrap();
     assert!(notes.contains("ends within a line"), "{notes}");
+}
+
+#[test]
+fn a_chosen_time_bounds_the_messages_in_memory() {
+    let sent = r#""step":"sent","message":"Leave","peer":"b""#;
+    let count = MESSAGES_MAX as u64 + 1000;
+    let file = trace(&Vec::from_iter((0..count).map(|second| (second, sent))));
+    let read = |flags: &[&str]| {
+        let cli = Cli::parse_from([&["gms", "diagram", file.path().to_str().unwrap()], flags].concat());
+        let Command::Diagram(args) = cli.command else { panic!("another command") };
+        let traces = read(&args).unwrap();
+        (traces.lines().count(), traces.cut_at.is_some())
+    };
+    // Each end has a margin of ten seconds.
+    assert_eq!(read(&["--from", "14:01", "--to", "14:02"]), (81, false));
+    assert_eq!(read(&["--from", "2026-01-02T14:01:00Z"]), (MESSAGES_MAX + 10, true));
 }

@@ -1,0 +1,201 @@
+//! The first sentence of `gms why MEMBER`: whether it serves now, and if not, why and since when.
+//!
+//! The list says how things stand, and the stored absences say since when. A member without a majority has
+//! only an old view. So it vouches for nobody, and reports only what it has seen itself.
+
+use gms_api::{Event, EventKind as Kind};
+use gms_core::internal::Service;
+
+use super::Memory;
+use super::line::spoken;
+use super::story::time;
+
+/// How things stand at this moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Now<'a> {
+    /// The Unix time in microseconds.
+    pub(crate) at_us: i64,
+    /// The name of the member that answers.
+    pub(crate) me: &'a str,
+    /// The first view that contains the member asked about, if it is one now.
+    pub(crate) joined_in: Option<u64>,
+    /// How many milliseconds it has been silent, if it is suspected or being checked.
+    pub(crate) doubted_after_ms: Option<u64>,
+    /// Whether it should get requests, if it is a member or followers still hold it.
+    pub(crate) service: Option<Service>,
+    /// Whether it is quiet because its link loses too many packets.
+    pub(crate) is_gray: bool,
+    /// Whether the member that answers has no contact with a majority.
+    pub(crate) is_cut_off: bool,
+    /// For how many milliseconds the member that answers has heard nobody, if that makes it distrust its warnings.
+    pub(crate) alone_for_ms: Option<u64>,
+    /// Whether the member that answers has gone on without half of a members-only cluster.
+    pub(crate) has_split_off: bool,
+    /// Whether the member that answers is in no cluster.
+    pub(crate) is_outside: bool,
+}
+
+impl Now<'_> {
+    /// Whether the member that answers can't vouch for the member `name` of its view.
+    pub(super) fn is_in_doubt(self, name: &str) -> bool {
+        self.is_cut_off || self.alone_for_ms.is_some() || (self.has_split_off && name == self.me)
+    }
+
+    /// Says how long it is since a Unix time in microseconds.
+    pub(super) fn since(self, then_us: i64) -> String {
+        spoken(u64::try_from(self.at_us.saturating_sub(then_us) / 1000).unwrap_or(0))
+    }
+
+    /// The same since an event.
+    pub(super) fn age(self, event: &Event) -> String {
+        self.since(time(event).map_or(self.at_us, |at| at.as_microsecond()))
+    }
+}
+
+/// Some sentences, and what to do about them.
+pub(super) struct Words {
+    pub(super) text: String,
+    pub(super) advice: Vec<String>,
+}
+
+impl Words {
+    pub(super) fn new(text: String, advice: impl IntoIterator<Item = String>) -> Self {
+        Self { text, advice: advice.into_iter().collect() }
+    }
+}
+
+/// The present of a member of the view. `refusal` is a failed check that met a closed port, and still stands.
+pub(super) fn of_member(memory: &Memory, name: &str, refusal: Option<&Event>, now: Now<'_>) -> Words {
+    let absence = out_of_service(memory, name, now);
+    if now.is_cut_off {
+        return without_majority(memory, name, absence, refusal, now);
+    }
+    if let (None, Some(ms)) = (&absence, now.alone_for_ms) {
+        let me = now.me;
+        let text = format!(
+            "{me} has heard no other member for {}, so it can't know whether {}.",
+            spoken(ms),
+            unknown(name, me)
+        );
+        return Words::new(text, Some(check_own_network(me)));
+    }
+    if absence.is_none() && now.is_in_doubt(name) {
+        let split = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Excluded { .. }));
+        let ago = split.map_or_else(String::new, |split| format!(" {} ago", now.age(split)));
+        let text = format!(
+            "{name} went on without the others{ago}, so it can't know whether they still send it requests."
+        );
+        return Words::new(text, Some(check_own_network(name)));
+    }
+    let check = now.doubted_after_ms.map(|ms| format!("is being checked, after {} of silence", spoken(ms)));
+    match (absence, check) {
+        (Some(absence), Some(check)) => Words { text: format!("{} It {check}.", absence.text), ..absence },
+        (Some(absence), None) => absence,
+        (None, Some(check)) => Words::new(format!("{name} may have failed: it {check}."), None),
+        (None, None) => Words::new(format!("{name} serves."), None),
+    }
+}
+
+/// The present of a member that the view lacks, if the member that answers may be wrong about it.
+pub(super) fn of_missing(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
+    let me = now.me;
+    Some(match now.service {
+        _ if name == me => return None,
+        Some(Service::Quiet) => {
+            let text = format!(
+                "{me} can't know whether {name} serves: {name} has been quiet{}, but {me} itself may be cut off.",
+                lasting(memory, name, now)
+            );
+            Words::new(text, Some(check_own_network(me)))
+        }
+        Some(Service::Serving) => {
+            Words::new(format!("{name} serves: the followers of {me} keep it while it may rejoin."), None)
+        }
+        _ if now.is_outside => Words::new(
+            format!("{me} can't know whether {name} serves, because {me} is in no cluster."),
+            Some(format!("To see what keeps {me} out, run gms status there.")),
+        ),
+        _ if now.is_cut_off => without_majority(memory, name, None, None, now),
+        _ => return None,
+    })
+}
+
+/// Says why a member should get no requests, and what to do.
+fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
+    let me = now.me;
+    let (what, advice) = match now.service? {
+        Service::Serving => return None,
+        Service::Draining => {
+            ("it has been draining", Some(format!("To end that, run gms undrain on {name}.")))
+        }
+        Service::Leaving => ("it has been shutting down", None),
+        Service::Quiet if now.is_gray => {
+            let lasting = lasting(memory, name, now);
+            let text = format!(
+                "{name} does not serve: it has been quiet{lasting}, because its link loses too many packets."
+            );
+            return Some(Words::new(text, Some(format!("Check both directions between {name} and {me}."))));
+        }
+        Service::Quiet => ("it has been quiet", Some(format!("Look at its host, and at its link to {me}."))),
+        Service::Unchecked => ("its health check has had no result", None),
+        Service::Failing => {
+            ("its health check has failed", Some(format!("The log of {name} has the check's output.")))
+        }
+    };
+    Some(Words::new(format!("{name} does not serve: {what}{}.", lasting(memory, name, now)), advice))
+}
+
+/// Returns ` for 3.0 s`, or nothing if the start of the present state is not recorded.
+fn lasting(memory: &Memory, name: &str, now: Now<'_>) -> String {
+    let Some(start) = now.service.and_then(|service| memory.absences.start_of(name, service)) else {
+        return String::new();
+    };
+    let bound = if start.is_late { "at least " } else { "" };
+    format!(" for {bound}{}", now.since(start.at_us))
+}
+
+fn without_majority(
+    memory: &Memory,
+    name: &str,
+    absence: Option<Words>,
+    refusal: Option<&Event>,
+    now: Now<'_>,
+) -> Words {
+    let me = now.me;
+    let lasting = majority_lost(memory).map_or_else(String::new, |lost| format!(" for {}", now.age(lost)));
+    let cut = format!("{me} has had no contact with a majority of the voters{lasting}");
+    let text = match (refusal, absence) {
+        (Some(refusal), _) => format!(
+            "{name} does not serve: it refused a connection {} ago, so its process has probably ended. \
+             It stays listed, because {cut}.",
+            now.age(refusal)
+        ),
+        (None, Some(absence)) => format!("{} That may be outdated, because {cut}.", absence.text),
+        (None, None) => format!("{cut}, so it can't know whether {}.", unknown(name, me)),
+    };
+    // Dead voters and a partition can look the same from here.
+    let advice = "gms status names the voters that it misses. If they are down, start them. \
+                  If one still runs, ask on its host.";
+    Words::new(text, Some(advice.into()))
+}
+
+/// What the member `me` can't know about `name` without contact.
+fn unknown(name: &str, me: &str) -> String {
+    if name == me { "the others still send it requests".into() } else { format!("{name} serves") }
+}
+
+fn check_own_network(me: &str) -> String {
+    format!("Check the network of {me} first: run gms status there.")
+}
+
+/// Returns the first sign that this member has lost its majority, since it last had one.
+fn majority_lost(memory: &Memory) -> Option<&Event> {
+    let is_contact = |event: &Event| {
+        matches!(
+            event.kind,
+            Kind::Started { .. } | Kind::Connected(_) | Kind::QuorumRegained(_) | Kind::Excluded { .. }
+        )
+    };
+    let latest = memory.own.iter().rev().map(AsRef::as_ref).take_while(|event| !is_contact(event));
+    latest.filter(|event| matches!(event.kind, Kind::QuorumLost(_) | Kind::Isolated { .. })).last()
+}
