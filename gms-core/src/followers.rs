@@ -37,6 +37,8 @@ pub(crate) struct Hearing<'a> {
     pub(crate) silent: &'a BTreeSet<MemberId>,
     /// The peers whose link is too poor for requests, sorted.
     pub(crate) gray: Vec<MemberId>,
+    /// The peers whose warning has ended, but which may not hear us.
+    pub(crate) unproven: Vec<MemberId>,
     /// The peers whose warning is near. Probing them now spares a restarted one that warning.
     pub(crate) overdue: Vec<MemberId>,
     /// The late peers that are past their first attempt. Packet loss often explains that.

@@ -125,6 +125,9 @@ impl Roster {
     /// Replaces `shown`, if followers would see a difference.
     fn show(&mut self, facts: &Facts, hearing: &Hearing<'_>, list: Option<Arc<View>>) {
         let mut quiet = self.distrust.quiet(facts.now, hearing, &self.doubts);
+        quiet.extend(&hearing.unproven);
+        quiet.sort_unstable();
+        quiet.dedup();
         let mut gray = Vec::new();
         for &id in hearing.gray.iter().filter(|id| facts.is_other(id)) {
             let place = quiet.binary_search(&id);
@@ -357,6 +360,7 @@ mod tests {
             warned: &NONE,
             silent: &NONE,
             gray: Vec::new(),
+            unproven: Vec::new(),
             overdue,
             late,
             deaf_since: None,

@@ -82,7 +82,7 @@ impl EarlyWarning {
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
         // A response that a heartbeat has overtaken has still arrived.
         if self.tests_links(facts) && !contact.flags.sick {
-            self.link_tests.handle_contact(facts, contact, &self.own);
+            self.link_tests.handle_contact(facts, contact, &self.own, out);
         }
         // An isolated peer counts: its service may well work while the seeds are down.
         if !contact.fresh || contact.flags.sick {
@@ -149,6 +149,7 @@ impl EarlyWarning {
             warned: &self.warned,
             silent: self.own.silent(),
             gray: self.link_tests.gray().collect(),
+            unproven: self.link_tests.unproven().collect(),
             overdue: self.own.overdue().collect(),
             late: self.own.still_late().collect(),
             deaf_since: self.own.deaf_since,

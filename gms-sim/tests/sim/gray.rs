@@ -77,7 +77,7 @@ fn a_deaf_host_is_found_without_mutual_heartbeats() {
     for host in polled_and_successor(&world) {
         world.inflict(Fault::HostLoss { host, inward: 1.0, outward: 0.0 });
         world.pass(seconds(5));
-        assert_eq!(share_served(&mut world, host, 2), 0.0, "m{host}");
+        assert_eq!(share_served(&mut world, host, 7), 0.0, "m{host}");
     }
 }
 

@@ -27,7 +27,7 @@ use crate::time::Timestamp;
 use crate::view::reach;
 
 use super::lateness::{BUDGET_INTERVALS, Lateness};
-use super::{request_as, step};
+use super::{request, request_as, step};
 
 /// What a missed test adds to the score, and what a response takes off. So the score climbs if fewer than
 /// three of seven round trips succeed, which is at 35 % loss each way.
@@ -71,6 +71,8 @@ struct Doubt {
     service: u32,
     score: u8,
     is_gray: bool,
+    /// Whether it is a polled peer that was silent, and has not responded since.
+    is_unproven: bool,
     pending: Vec<Test>,
     /// When we sent the last test, or else began to doubt.
     tested_at: Timestamp,
@@ -85,8 +87,8 @@ struct Doubt {
 #[derive(Debug, Default)]
 pub(super) struct LinkTests {
     doubts: BTreeMap<MemberId, Doubt>,
-    /// The services that were gray when their member was removed, and when that was.
-    removed: BTreeMap<u32, Timestamp>,
+    /// The doubts about removed members, by their service, and when each was removed.
+    removed: BTreeMap<u32, (Doubt, Timestamp)>,
     /// When to count the misses, and send the next tests.
     next_at: Option<Timestamp>,
     tests_sent: u64,
@@ -101,8 +103,19 @@ impl LinkTests {
         self.doubts.iter().filter(|(_, doubt)| doubt.is_gray).map(|(id, _)| *id)
     }
 
+    /// Returns the peers that are heard again, but may not hear us.
+    pub(super) fn unproven(&self) -> impl Iterator<Item = MemberId> {
+        self.doubts.iter().filter(|(_, doubt)| doubt.is_unproven).map(|(id, _)| *id)
+    }
+
     /// Handles any message from a peer. Call it before `own` has seen the message.
-    pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, own: &Lateness) {
+    pub(super) fn handle_contact(
+        &mut self,
+        facts: &Facts,
+        contact: &Contact,
+        own: &Lateness,
+        out: &mut Outbox,
+    ) {
         if let Some(score) = self.sign_of_loss(facts, contact, own)
             && let Some(member) = facts.view.member(&contact.from)
         {
@@ -111,14 +124,17 @@ impl LinkTests {
             doubt.troubled_at = facts.now;
         }
         let Some(doubt) = self.doubts.get_mut(&contact.from) else { return };
-        // Tests that start with the first message after a gap would all fall between two bursts of loss.
         if doubt.unheard_tests == UNHEARD_TESTS_MAX || own.has_missed(&contact.from) {
-            doubt.rests_until = facts.now + spacing(facts) * 2;
-            doubt.tested_at = facts.now;
+            doubt.rest(facts);
         }
         doubt.unheard_tests = 0;
         if let Answers::Request(id) = contact.answers {
+            doubt.is_unproven = false;
             doubt.count_response(facts, id);
+        } else if own.silent().contains(&contact.from) && is_polled(facts, &contact.from) {
+            // A deaf peer asks many others to be its witness. Its next silence would take three intervals to show.
+            doubt.is_unproven = true;
+            request(contact.from, out);
         }
         self.next_at.get_or_insert(facts.now);
     }
@@ -143,18 +159,22 @@ impl LinkTests {
     //= docs/protocol.md#fd-42
     pub(super) fn handle_view_installed(&mut self, facts: &Facts) {
         for (_, doubt) in self.doubts.extract_if(.., |id, _| !facts.is_other(id)) {
-            if doubt.is_gray {
-                self.removed.insert(doubt.service, facts.now);
+            if doubt.is_suspect() {
+                self.removed.insert(doubt.service, (doubt, facts.now));
             }
         }
-        self.removed.retain(|_, at| facts.now.since(*at) < facts.timing().member_timeout * REJOINS_WITHIN);
+        self.removed
+            .retain(|_, (_, at)| facts.now.since(*at) < facts.timing().member_timeout * REJOINS_WITHIN);
         if self.removed.is_empty() {
             return;
         }
         for member in facts.others() {
-            if self.removed.remove(&service_key(member)).is_some() {
-                // The link may have been repaired meanwhile, so three responses clear it.
-                let doubt = Doubt { score: SUSPECT, is_gray: true, ..Doubt::new(facts, member) };
+            if let Some((old, _)) = self.removed.remove(&service_key(member)) {
+                let mut doubt = Doubt::new(facts, member);
+                // The link may have been repaired meanwhile, so a few responses clear it.
+                doubt.score = EXCUSED_MAX;
+                doubt.is_gray = old.is_gray;
+                doubt.rest(facts);
                 self.doubts.insert(member.id, doubt);
             }
         }
@@ -253,6 +273,12 @@ impl Doubt {
         Self { service: service_key(member), tested_at: facts.now, troubled_at: facts.now, ..Self::default() }
     }
 
+    /// Delays the next test. Those that follow the first message after a gap would fall between two bursts of loss.
+    fn rest(&mut self, facts: &Facts) {
+        self.rests_until = facts.now + spacing(facts) * 2;
+        self.tested_at = facts.now;
+    }
+
     const fn wants_test(&self) -> bool {
         self.score > 0 && self.unheard_tests < UNHEARD_TESTS_MAX
     }
@@ -293,6 +319,10 @@ impl Doubt {
     fn drop_lost_tests(&mut self, facts: &Facts) {
         self.pending.retain(|test| facts.now.since(test.sent_at) < spacing(facts) * 4);
     }
+}
+
+fn is_polled(facts: &Facts, id: &MemberId) -> bool {
+    facts.contacts.get(id).is_some_and(|record| !record.is_expected())
 }
 
 /// Whether the peer's acks show that our last datagram did not arrive.
