@@ -453,6 +453,12 @@ impl Joining {
         if now < self.notify_at || self.is_over {
             return;
         }
+        // A cluster that was found a moment ago has had no time to let this process in.
+        let admitted_by = self.first_cluster_at.map(|at| at + NOTIFY_AFTER / 2);
+        if let Some(at) = admitted_by.filter(|at| now < *at && self.last_notified.is_none()) {
+            self.notify_at = at;
+            return;
+        }
         self.notify_at = now + NOTIFY_AFTER;
         let seeds = self.responses(now);
         let waiting = Event::Waiting {
