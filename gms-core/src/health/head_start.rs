@@ -16,22 +16,12 @@ use crate::evidence::{Finding, ProbeOutcome, Reason};
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::final_check::FinalCheck;
-use crate::health::peers::{Peer, Peers};
+use crate::health::peers::{HeadStart, Peer, Peers};
 use crate::io::ProbeId;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::CheckId;
 use crate::time::Timestamp;
-
-/// A final check that no report has asked for yet.
-#[derive(Debug)]
-pub(super) struct HeadStart {
-    check: Box<FinalCheck>,
-    /// The member whose report is awaited.
-    watcher: MemberId,
-    /// Older refusals must not decide a later check.
-    expires_at: Timestamp,
-}
 
 impl HeadStart {
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {

@@ -10,7 +10,6 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::evidence::Reason;
 use crate::health::final_check::FinalCheck;
-use crate::health::head_start::HeadStart;
 use crate::health::heartbeat_request::HeartbeatRequest;
 use crate::health::received_reports::ReceivedReports;
 use crate::health::verdict::VerdictInForce;
@@ -136,6 +135,16 @@ pub(super) struct Suspicion {
     pub(super) replaced_by: Option<MemberId>,
     /// The id of the suspect report in which we send this suspicion.
     pub(super) round: AccusationId,
+}
+
+/// A final check that no report has asked for yet.
+#[derive(Debug)]
+pub(super) struct HeadStart {
+    pub(super) check: Box<FinalCheck>,
+    /// The member whose report is awaited.
+    pub(super) watcher: MemberId,
+    /// Older refusals must not decide a later check.
+    pub(super) expires_at: Timestamp,
 }
 
 /// Records that a peer passed a final check. Kept until we hear the peer steadily.

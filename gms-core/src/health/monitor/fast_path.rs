@@ -82,7 +82,7 @@ impl Health {
         planted!(HintIsRefusal => {
             let (reason, silent_for) = (Reason::Disconnected, Duration::ZERO);
             let report = crate::message::SuspectRequest { member, reason, silent_for, replaced_by: None };
-            let (flags, id) = (crate::message::Flags::default(), crate::message::AccusationId(0));
+            let (flags, id) = (crate::message::Flags::default(), crate::message::AccusationId(self.rng.u64(..)));
             self.handle_suspect_members(facts, watcher, flags, id, &[report], out);
         });
         let may_check = is_fast(facts) && facts.view.is_voter(&facts.me.id);
