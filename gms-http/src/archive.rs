@@ -148,7 +148,6 @@ impl Archive {
                 }
                 return memory.take_view(view);
             }
-            None if gms_api::internal::is_passing_refusal(&event.kind) => return,
             None if subject(&event.kind).is_some() || is_own(&event.kind) => {
                 Record::Other(Arc::new(event.clone()))
             }

@@ -65,7 +65,7 @@ pub(crate) fn problems(view: &View, history: &History, now_ms: u64) -> Vec<Warni
         // Other members know their own report of this problem by these words, also in older releases.
         let next = format!(
             "gms why {}; then run gms doctor on its host, and repair what that finds",
-            gms_text::argument(&name)
+            gms_text::argument(name)
         );
         Warning::new("member_flapping", what, next).about([name])
     };

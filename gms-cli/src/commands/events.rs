@@ -1,8 +1,10 @@
 //! `gms events`: follows a member's events, and resumes after a broken connection.
 
+use std::io::IsTerminal;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind, Events};
+use gms_api::internal::is_passing_refusal;
 use gms_api::{Event, EventKind};
 
 use crate::args::EventsArgs;
@@ -19,7 +21,12 @@ const PAST_EVENTS: usize = 1024;
 pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
     let member = remote::reader(&args.at)?;
     let print = |event: &Event| output::line(&show(event, args.json, event_line));
-    let shown = |mut event: Event| (args.json || keep_news(&mut event.kind)).then_some(event);
+    // A script gets each refusal.
+    let is_piped = !std::io::stdout().is_terminal();
+    let shown = |mut event: Event| {
+        let is_for_script = args.json || (is_piped && is_passing_refusal(&event.kind));
+        (is_for_script || keep_news(&mut event.kind)).then_some(event)
+    };
     if let Some(last) = args.last {
         // Most past events may be routine.
         let asked = if args.json { last } else { last.max(PAST_EVENTS) };

@@ -199,7 +199,7 @@ fn the_commands_work_with_release_0_1_1() {
         ("status", 0, "1 owned"),
         ("roles", 0, "web   old    view "),
         ("history", 0, "old joined"),
-        ("why old", 0, "It is a member"),
+        ("why old", 0, "old is a member"),
         ("why web", 1, "too old"),
         ("roles forget web", 1, "too old"),
         ("drain", 0, "old hands"),

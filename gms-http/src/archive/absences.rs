@@ -258,7 +258,10 @@ impl Absence {
 
     fn is_planned_restart(&self) -> bool {
         let is_planned = matches!(self.causes[..], [Cause::Draining | Cause::Leaving | Cause::Left, ..]);
-        is_planned && self.causes.contains(&Cause::Left)
+        let has = |cause| self.causes.contains(&cause);
+        let kept_failing = has(Cause::Failing) && self.lasted_ms.is_none_or(|ms| ms > GOOD_START_MS);
+        let went_wrong = kept_failing || has(Cause::Removed) || has(Cause::Quiet) || has(Cause::BadLink);
+        is_planned && has(Cause::Left) && !went_wrong
     }
 
     fn reasons(&self) -> String {
@@ -366,6 +369,20 @@ mod tests {
             all.summary("c")
                 .starts_with(" Earlier, it was out of service 1000 times, last for 1.0 s: it went quiet.")
         );
+    }
+
+    #[test]
+    fn a_deploy_that_fails_for_long_is_no_planned_restart() {
+        let is_planned = |seconds| {
+            let mut all = Absences::default();
+            for (second, cause) in [(0, Cause::Left), (1, Cause::Unchecked), (2, Cause::Failing)] {
+                all.take(change("c", second, State::Out(cause)));
+            }
+            all.take(change("c", seconds, State::Serving));
+            all.members["c"].kept[0].is_planned_restart()
+        };
+        assert!(is_planned(5));
+        assert!(!is_planned(3_600));
     }
 
     #[test]

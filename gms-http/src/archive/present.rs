@@ -101,6 +101,11 @@ pub(super) fn of_missing(memory: &Memory, name: &str, now: Now<'_>) -> Option<Wo
     let me = now.me;
     Some(match now.service {
         _ if name == me => return None,
+        // Its list stays as it was when it lost its cluster.
+        _ if now.is_outside => Words::new(
+            format!("{me} can't know whether {name} serves, because {me} is in no cluster."),
+            Some(format!("To see what keeps {me} out, run gms status there.")),
+        ),
         Some(Service::Quiet) => {
             let text = format!(
                 "{me} can't know whether {name} serves: {name} has been quiet{}, but {me} itself may be cut off.",
@@ -111,10 +116,6 @@ pub(super) fn of_missing(memory: &Memory, name: &str, now: Now<'_>) -> Option<Wo
         Some(Service::Serving) => {
             Words::new(format!("{name} serves: the followers of {me} keep it while it may rejoin."), None)
         }
-        _ if now.is_outside => Words::new(
-            format!("{me} can't know whether {name} serves, because {me} is in no cluster."),
-            Some(format!("To see what keeps {me} out, run gms status there.")),
-        ),
         _ if now.is_cut_off => without_majority(memory, name, None, None, now),
         _ => return None,
     })

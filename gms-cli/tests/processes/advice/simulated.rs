@@ -224,7 +224,7 @@ fn members_come_and_go() {
     site.apply([Fault::Expel { host: 3, by: 0 }]);
     site.follow("excluded", "wait", |_| ());
     site.apply([Fault::Leave { host: 3 }]);
-    site.follow("leaving", "ask another member", |site| site.asked = 0);
+    site.follow("leaving", "on another host", |site| site.asked = 0);
     site.world.run_for(T * 3);
     site.asked = site.health().coordinator.unwrap()[1..].parse().unwrap();
     site.asks_others = false;
