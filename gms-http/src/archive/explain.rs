@@ -1,7 +1,7 @@
 //! Builds the answer of `gms why MEMBER` from the stored events: a summary, a timeline (the *story*) and
 //! advice.
 //!
-//! The summary begins with the [present](super::present), and then tells the last trouble in short.
+//! The summary begins with the [present], and then tells the last trouble in short.
 //!
 //! The story starts shortly before the member's last removal. It includes the pauses and isolation of the
 //! member that answers, since those can make a healthy peer look dead.
