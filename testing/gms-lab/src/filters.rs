@@ -84,8 +84,8 @@ impl Filter {
             Packets::Udp => "meta l4proto udp",
             Packets::Tcp => "meta l4proto tcp",
         };
-        let chance = if percent < 100 { format!("numgen random mod 100 < {percent}") } else { String::new() };
-        format!("iifname \"v{from}\" oifname \"v{to}\" {protocol} {chance} drop\n")
+        let verdict = drop_share(percent);
+        format!("iifname \"v{from}\" oifname \"v{to}\" {protocol} {verdict}\n")
     }
 }
 
@@ -99,6 +99,12 @@ impl Firewall {
             Self::DropOld => "tcp flags & (syn | ack) == syn reject with tcp reset\ndrop\n",
         }
     }
+}
+
+/// The end of a rule that drops `percent` of its packets.
+pub(crate) fn drop_share(percent: u8) -> String {
+    // nft refuses to compare with a number that the generator can't reach.
+    if percent < 100 { format!("numgen random mod 100 < {percent} drop") } else { "drop".into() }
 }
 
 /// A script that replaces a table of one chain. Adding it first lets the deletion succeed the first time, too.

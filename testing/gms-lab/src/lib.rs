@@ -271,8 +271,8 @@ impl Lab {
         }
         for ((end, host), percent) in &self.losses {
             let side = if *end == End::From { "iifname" } else { "oifname" };
-            writeln!(rules, "    {side} \"v{host}\" numgen random mod 100 < {percent} drop")
-                .expect("a string takes all");
+            let verdict = filters::drop_share(*percent);
+            writeln!(rules, "    {side} \"v{host}\" {verdict}").expect("a string takes all");
         }
         rules.push_str("  }\n}\n");
         rules
@@ -373,5 +373,12 @@ mod tests {
              iifname \"v3\" numgen random mod 100 < 20 drop\n    \
              oifname \"v3\" numgen random mod 100 < 5 drop\n  }\n}\n";
         assert_eq!(lab.rules(), expected);
+    }
+
+    #[test]
+    fn a_total_loss_draws_no_number() {
+        let mut lab = Lab::unbuilt("gms-test".into(), 3);
+        lab.losses = BTreeMap::from([((End::To, 3), 100)]);
+        assert!(lab.rules().contains("oifname \"v3\" drop\n"), "{}", lab.rules());
     }
 }
