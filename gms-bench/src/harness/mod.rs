@@ -3,6 +3,7 @@
 //! [`Hosts`] are loopback addresses or network namespaces, with one temporary folder. No process
 //! outlives the benchmark. A *place* is the index of a host, from 0.
 
+pub(crate) mod align;
 pub mod args;
 mod capacity;
 pub mod chart;
@@ -18,6 +19,7 @@ pub mod member;
 mod members;
 mod net;
 mod output;
+pub mod phase;
 pub mod routed;
 mod stats;
 mod system;

@@ -1,11 +1,11 @@
 //! Writes progress, tables and reports.
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::Failure;
+use super::{Failure, align};
 
 /// The cell of a table for something that was not measured.
 pub const DASH: &str = "–";
@@ -15,17 +15,26 @@ pub fn tell(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
-/// Prints to standard output.
+/// Prints to standard output. A terminal gets aligned tables, and a pipe the text as it is.
 pub fn print(text: &str) -> Result<(), Failure> {
     let failed = |error| Failure::fault(format!("standard output can't be written: {error}"));
-    std::io::stdout().write_all(text.as_bytes()).map_err(failed)
+    let mut out = std::io::stdout();
+    let text = if out.is_terminal() { &align::tables(text) } else { text };
+    out.write_all(text.as_bytes()).map_err(failed)
 }
 
-/// Makes the folder of `--out`. Commands call this first, so that no result is lost to a typo.
+/// Makes the folder of `--out`, and tries it. Commands call this first, so that no result is lost to a typo.
 pub fn create_out(dir: &Path) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| {
-        Failure::Usage(format!("--out {} can't be made ({error}): name a writable folder", dir.display()))
-    })
+    let refusal = |verb: &str, why: String| {
+        format!("--out {} can't be {verb} ({why}): name a writable folder", dir.display())
+    };
+    std::fs::create_dir_all(dir).map_err(|error| Failure::Usage(refusal("made", error.to_string())))?;
+    // Permissions don't show a read-only mount, so only a real file proves it.
+    match tempfile::NamedTempFile::new_in(dir) {
+        Ok(_) => Ok(()),
+        // The whole error would name the temporary file.
+        Err(error) => Err(Failure::fault(refusal("written", error.kind().to_string()))),
+    }
 }
 
 /// Writes a file into `dir`.
@@ -94,5 +103,17 @@ mod tests {
             ["0 ms", "0.52 ms", "5.3 ms", "10 ms", "230 ms", "1.0 s", "5.9 s", "13 s"]
         );
         assert_eq!([0.1, 1584.0].map(two_digits), ["0.10", "1600"]);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn an_unwritable_folder_fails_at_once() {
+        // Not even root can make a file there.
+        let failure = create_out("/proc/self".as_ref()).unwrap_err();
+        assert!(matches!(failure, Failure::Fault(why) if why.ends_with("name a writable folder")));
+
+        let dir = tempfile::tempdir().unwrap();
+        create_out(dir.path()).unwrap();
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0);
     }
 }

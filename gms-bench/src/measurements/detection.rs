@@ -4,8 +4,6 @@
 //! victim. It gets everybody's heartbeats, so the benchmark asks it when they arrive, and then
 //! spreads the faults evenly between two of them.
 
-mod phase;
-
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Barrier;
@@ -14,7 +12,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::summary::SAMPLES;
-use crate::harness::{Failure, Hosts, Interrupt, Members, Setup, Tuning, nanos, now, read_news, seeds_among};
+use crate::harness::{
+    Failure, Hosts, Interrupt, Members, Setup, Tuning, nanos, now, phase, read_news, seeds_among,
+};
 
 /// How long to wait for a removal.
 const PATIENCE: Duration = Duration::from_secs(60);
