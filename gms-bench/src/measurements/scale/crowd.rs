@@ -27,6 +27,7 @@ use rustix::process::{
 use super::Contender;
 use super::events::Follower;
 use super::tally::{TALLIES, Tally};
+use crate::harness::phase::{self, List};
 use crate::harness::{
     Burden, Failure, GMS, Hosts, Net, Peer, Running, System, Tail, Tools, Used, nanos, now, secure_flags,
     tell, write_credentials,
@@ -87,6 +88,8 @@ impl Plan {
 pub(crate) struct Seen {
     /// How many members it sees.
     pub(crate) size: usize,
+    /// Each change of that number.
+    pub(crate) lists: Vec<List>,
     /// When it first saw all members.
     pub(crate) whole_at: Option<u64>,
     /// Since when it has continuously seen all members.
@@ -214,9 +217,13 @@ impl Crowd {
         let seeds: Vec<String> = seeds.iter().map(ToString::to_string).collect();
         let mut words: Vec<OsString> = Vec::new();
         if contender.is_program() {
-            let (name, join, security) = (me.port(), seeds.join(","), secure_flags(setup.transport));
+            let name = me.port();
+            let join = seeds.join(",");
+            let security = secure_flags(setup.transport);
+            let is_asked = place == 0 && self.can_be_asked();
+            let http = if is_asked { self.cluster.http(0) } else { "127.0.0.1:0".into() };
             let line = format!(
-                "./{GMS} run --json --log=warn --http=127.0.0.1:0 {security} --name={name} --bind={me} --join={join}"
+                "./{GMS} run --json --log=warn --http={http} {security} --name={name} --bind={me} --join={join}"
             );
             words.extend(line.split(' ').map(Into::into));
         } else {
@@ -277,6 +284,35 @@ impl Crowd {
     /// The places of the members that no fault has hit.
     pub(crate) fn survivors(&self) -> impl Iterator<Item = usize> {
         (0..self.seen.len()).filter(|place| !self.lost_at.contains_key(place))
+    }
+
+    /// Whether the first voter serves HTTP at a known address.
+    const fn can_be_asked(&self) -> bool {
+        self.plan.contender.is_program() && !matches!(self.cluster.net, Net::Routed(_))
+    }
+
+    /// Asks the first voter when it last heard a member. After a calm interval, that was a heartbeat.
+    pub(super) fn last_heard(&self, place: usize) -> Option<u64> {
+        let voter_runs = !self.lost_at.contains_key(&0);
+        if place == 0 || !voter_runs || !self.can_be_asked() {
+            return None;
+        }
+        let asked_at = now();
+        let members = self.cluster.json(0, "members");
+        let answered_at = asked_at.midpoint(now());
+        let name = self.name(place);
+        let member = members.as_array()?.iter().find(|member| member["name"] == name)?;
+        let silence = Duration::from_millis(member["silent_for_ms"].as_u64()?);
+        answered_at.checked_sub(nanos(silence))
+    }
+
+    /// The time of one of a member's heartbeats, as far as its lists show it.
+    pub(crate) fn estimate_heartbeat(&self, place: usize) -> u64 {
+        let founded_at = self.seen[0].lists.first().map_or(0, |list| list.at);
+        if !self.plan.contender.is_gms() {
+            return founded_at;
+        }
+        phase::estimate_heartbeat(&self.seen[place].lists, founded_at, nanos(self.cluster.setup.timeout / 5))
     }
 
     /// What a member has used so far.
@@ -409,6 +445,9 @@ impl Crowd {
         let whole_at = (tally.size == self.plan.size).then_some(tally.at);
         let isolated_at = tally.isolated.then_some(tally.at);
         let seen = &mut self.seen[place(tally.me)];
+        if seen.size != tally.size {
+            seen.lists.push(List { at: tally.at, size: tally.size });
+        }
         seen.size = tally.size;
         seen.whole_at = seen.whole_at.or(whole_at);
         seen.whole_since = whole_at.map(|at| seen.whole_since.unwrap_or(at));

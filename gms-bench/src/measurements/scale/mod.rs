@@ -9,6 +9,7 @@
 
 pub(super) mod crowd;
 mod events;
+mod faults;
 mod forming;
 pub(super) mod harm;
 pub(super) mod idle;
@@ -26,8 +27,9 @@ use crate::harness::{
     Capacity, Carrier, Failure, Interrupt, Machine, Peer, Tools, create_out, drivers, gms_or_default,
     lab_obstacle, myself, print, raise_descriptors, tell, write_file,
 };
+use faults::Fault;
 use forming::Try;
-use run::{Fault, Run};
+use run::Run;
 
 const DEFAULT_SIZES: [u16; 4] = [10, 100, 300, 1000];
 
@@ -87,7 +89,7 @@ pub struct ScaleArgs {
     /// Number of addresses that the members without a vote share
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=200))]
     hosts: u8,
-    /// Number of single kills, of leaves and of freezes, if the cluster has enough members
+    /// Number of single kills, of leaves and of freezes. A small cluster shares its members among them
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     kills: u8,
     /// Member timeout of GMS

@@ -11,8 +11,9 @@ use clap::ValueEnum as _;
 use gms_core::config::AUTO_RECIPIENTS_VIEW_MAX;
 
 use super::Contender;
+use super::faults::Fault;
 use super::idle::Cost;
-use super::run::{Fault, Run};
+use super::run::Run;
 use crate::harness::chart::{self, Entry, Panel};
 use crate::harness::{DASH, Spread, figure, table, time, two_digits};
 
@@ -62,7 +63,22 @@ pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evide
     if text.contains("not in time") {
         text += &format!("- \"Not in time\" means not within {}.\n", time(patience.as_secs_f64()));
     }
+    text += &left_out(runs);
     text + LEGEND + if has_evidence { "" } else { NO_EVIDENCE }
+}
+
+/// Lists what was asked for but not measured. A reason that holds at several sizes comes once.
+fn left_out(runs: &[Run]) -> String {
+    let mut text = String::new();
+    for run in runs {
+        for note in &run.left_out {
+            let line = format!("- Left out for {}: {note}.\n", run.system);
+            if !text.contains(&line) {
+                text += &line;
+            }
+        }
+    }
+    text
 }
 
 /// A table of the rows that have a figure, or nothing if none has.
@@ -230,6 +246,12 @@ mod tests {
         run.warned.push(Warned { unwarned: 290, all_s: None });
         assert_eq!(warning_row(&run).2, ["never", "290", "2"]);
         assert!(run.is_sound());
+    }
+
+    #[test]
+    fn what_is_left_out_is_said_once() {
+        let runs = [10, 100].map(|size| Run { left_out: vec!["a leave".into()], ..run(size, 1.0) });
+        assert_eq!(text(&runs).matches("- Left out for GMS: a leave.\n").count(), 1);
     }
 
     fn text(runs: &[Run]) -> String {

@@ -13,32 +13,15 @@ use rustix::process::Signal;
 use serde::Serialize;
 
 use super::crowd::{Crowd, LONER, Plan, SEEDS, Seen, seconds};
+use super::faults::{Fault, Schedule, Step, Target};
 use super::harm::Harm;
 use super::idle::{self, Cost};
 use super::{Contender, Setup};
-use crate::harness::{self, Failure, Hosts, Spread, now};
+use crate::harness::{self, Failure, Hosts, Spread, nanos, now, phase};
 
 /// After a fault, reports stay unread for this long times the cluster's size, to leave the CPU to
 /// the members.
 const QUIET_PER_MEMBER: Duration = Duration::from_micros(1500);
-
-/// What is done to a cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum, strum::Display)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Fault {
-    #[strum(to_string = "a kill")]
-    Kill,
-    #[strum(to_string = "a leave")]
-    Leave,
-    #[strum(to_string = "a freeze")]
-    Freeze,
-    #[strum(to_string = "a lost host")]
-    LoseHost,
-    #[strum(to_string = "coordinator killed")]
-    KillCoordinator,
-    #[strum(to_string = "a tenth killed")]
-    KillTenth,
-}
 
 /// The early warning of one frozen member or lost host.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
@@ -73,6 +56,8 @@ pub(super) struct Run {
     pub(super) fewest_seen: usize,
     /// From each fault until every survivor has removed the victims.
     pub(super) noticed_s: Vec<(Fault, Option<f64>)>,
+    /// Why a fault that was asked for has fewer samples, or none.
+    pub(super) left_out: Vec<String>,
     pub(super) warned: Vec<Warned>,
     /// How often a healthy member was warned of another.
     pub(super) false_warnings: usize,
@@ -117,10 +102,13 @@ impl Run {
                 // Seeds remove no silent member during their first 1.25 member timeouts.
                 crowd.watch(setup.args.member_timeout * 5 / 4)?;
                 let (seed, member) = idle::measure(&mut crowd, setup.args.idle_for)?;
-                (run.seed, run.member) = (Some(seed), Some(member));
+                run.seed = Some(seed);
+                run.member = Some(member);
             }
             if system != Contender::Baseline || !setup.args.idle_baseline {
                 run.inflict_faults(setup, &mut crowd)?;
+            } else {
+                run.left_out.push("all faults, because of --idle-baseline".into());
             }
         }
         run.conclude(&mut crowd)?;
@@ -148,31 +136,21 @@ impl Run {
     }
 
     fn inflict_faults(&mut self, setup: &Setup, crowd: &mut Crowd) -> Result<(), Failure> {
-        let (mut chance, interval) = (fastrand::Rng::with_seed(now()), setup.args.member_timeout / 5);
-        // The last tenth to start are mostly neighbours in the ring, so the members that watch them
-        // die too.
-        let tenth = self.members - self.members / 10;
-        let kills = setup.args.kills.into();
-        // Only `gms run` leaves at SIGTERM.
-        let leaves = if self.system.is_program() { kills } else { 0 };
-        let freezes = if self.system == Contender::Bare { 0 } else { kills };
-        let mut singles =
-            [vec![Fault::Kill; kills], vec![Fault::Leave; leaves], vec![Fault::Freeze; freezes]].concat();
-        singles.retain(|fault| setup.args.faults.contains(fault));
-        let mut places: Vec<_> = (LONER + 1..tenth).map(|place| vec![place]).collect();
-        chance.shuffle(&mut places);
-        let mut faults: Vec<_> = singles.into_iter().zip(places).collect();
-        if setup.in_lab && self.system != Contender::Bare {
-            faults.push((Fault::LoseHost, vec![LONER]));
-        }
-        if let Some(coordinator) = crowd.seen[0].coordinator {
-            faults.push((Fault::KillCoordinator, vec![coordinator]));
-            faults.push((Fault::KillTenth, (tenth..self.members).collect()));
-        }
-        faults.retain(|(fault, _)| setup.args.faults.contains(fault));
-        for (fault, victims) in faults {
-            // At a random moment between two heartbeats, when the last fault's traffic is over.
-            crowd.watch(interval.mul_f64(0.75 + chance.f64()))?;
+        let interval = setup.args.member_timeout / 5;
+        let target = Target {
+            system: self.system,
+            members: self.members,
+            coordinator: crowd.seen[0].coordinator,
+            in_lab: setup.in_lab,
+        };
+        let schedule = Schedule::new(&target, &setup.args.faults, setup.args.kills.into(), now());
+        self.left_out = schedule.left_out;
+        for Step { fault, victims, phase } in schedule.steps {
+            // The last fault's traffic ends, and then the victim sends a regular heartbeat.
+            crowd.watch(interval * 5 / 4)?;
+            let heartbeat =
+                crowd.last_heard(victims[0]).unwrap_or_else(|| crowd.estimate_heartbeat(victims[0]));
+            crowd.sleep_until(phase::next_moment(heartbeat, nanos(interval), phase, now()))?;
             match fault {
                 Fault::LoseHost => crowd.lose_host()?,
                 Fault::Leave => crowd.end(&victims, Signal::TERM)?,
