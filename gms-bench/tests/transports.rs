@@ -128,9 +128,13 @@ fn both_transports_suffer_the_delay_and_loss() {
     for (run, transport) in [(&report["runs"][0], "udp"), (&report["runs"][1], "quic")] {
         assert_eq!(run["transport"], transport);
         // News takes at least one way, and only silence can show that a host is lost.
-        for (event, count, least) in
-            [("kill_s", 5, 0.01), ("warning_s", 5, 0.02), ("removal_s", 5, 1.0), ("join_s", 10, 0.02)]
-        {
+        for (event, count, least) in [
+            ("kill_s", 5, 0.01),
+            ("coordinator_kill_s", 1, 0.01),
+            ("warning_s", 5, 0.02),
+            ("removal_s", 5, 1.0),
+            ("join_s", 10, 0.02),
+        ] {
             let times = run[event].as_array().unwrap();
             assert!(
                 times.len() == count && times.iter().all(|it| it.as_f64() >= Some(least)),

@@ -55,6 +55,7 @@ const LINE_HEIGHT: f64 = 24.0;
 /// The width of the longest bar, and the least room for the label after it, in pixels.
 const ROOM: f64 = 280.0;
 const LABEL_WIDTH: f64 = 100.0;
+const COLUMN_WIDTH: f64 = 52.0;
 
 /// Uses GitHub's colours, so that a chart matches the page around it.
 const STYLE: &str = "\
@@ -68,12 +69,14 @@ text { font: 14px -apple-system, 'Segoe UI', 'Noto Sans', Helvetica, Arial, sans
 .other { fill: #afb8c1 }
 .ours { fill: #0969da }
 .zero { stroke: #818b98 }
+.range { fill: #1f2328 }
 @media (prefers-color-scheme: dark) {
   text { fill: #f0f6fc }
   .card { fill: #0d1117; stroke: #3d444d }
   .other { fill: #656c76 }
   .ours { fill: #4493f8 }
   .zero { stroke: #9198a1 }
+  .range { fill: #f0f6fc }
 }
 ";
 
@@ -85,6 +88,61 @@ pub fn bars(head: &str, panels: &[Panel]) -> String {
         let width = (entry.seconds[1] / longest * ROOM).max(2.0);
         (format!(r#"<rect y="-13" width="{width:.1}" height="16"/>"#), width)
     })
+}
+
+/// Draws medians as bars and ranges as lines. Each panel has its own scale, so their units may differ.
+pub(crate) fn bars_by_panel(head: &str, mut panels: Vec<Panel>, note: &str) -> String {
+    for panel in &mut panels {
+        let most = largest(&panel.entries);
+        for entry in &mut panel.entries {
+            entry.seconds = entry.seconds.map(|value| value / most);
+        }
+    }
+    let foot = format!("Bars are medians, and lines are ranges. Each panel has its own scale. {note}");
+    grid(head, &foot, &panels, &[(0.0, "")], |entry| {
+        let [min, median, max] = entry.seconds.map(|share| share * ROOM);
+        let bar = format!(r#"<rect y="-13" width="{median:.1}" height="16"/>"#);
+        let length = max - min;
+        let range = format!(r#"<rect class="range" x="{min:.1}" y="-6" width="{length:.1}" height="2"/>"#);
+        (bar + &range, max)
+    })
+}
+
+/// Draws medians as columns and ranges as lines, all on one scale. The panels form the horizontal axis.
+pub(crate) fn columns(head: &str, panels: &[Panel], note: &str) -> String {
+    let most = largest(panels.iter().flat_map(|panel| &panel.entries));
+    let base = HEAD_HEIGHT + 1.5 * LINE_HEIGHT + ROOM;
+    let upright = |class: &str, middle: f64, width: f64, top: f64, bottom: f64| {
+        let x = middle - width / 2.0;
+        let height = bottom - top;
+        format!(r#"<rect class="{class}" x="{x:.1}" y="{top:.1}" width="{width}" height="{height:.1}"/>"#)
+    };
+    let mut svg = String::new();
+    let mut left = 2.0 * MARGIN;
+    for panel in panels {
+        let start = left;
+        for entry in &panel.entries {
+            let room = (7.0 * entry.name.len() as f64).max(COLUMN_WIDTH + 16.0);
+            let middle = left + room / 2.0;
+            let [min, median, max] = entry.seconds.map(|value| base - value / most * ROOM);
+            let class = if entry.is_ours { "ours" } else { "other" };
+            svg += &upright(class, middle, COLUMN_WIDTH, median, base);
+            svg += &upright("range", middle, 2.0, max, min);
+            svg += &text("middle", middle, max - 6.0, &entry.label);
+            svg += &text("small middle", middle, base + 16.0, &entry.name);
+            left += room;
+        }
+        svg += &rule(1.0, &[(start, base), (left, base)]);
+        svg += &text("title middle", f64::midpoint(start, left), base + 40.0, &panel.title);
+        left += 2.0 * MARGIN;
+    }
+    let foot = format!("Columns are medians, and lines are ranges. {note}");
+    card(head, &foot, left, base + 2.0 * LINE_HEIGHT, &svg)
+}
+
+/// The end of a scale for these entries. It is never zero.
+fn largest<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> f64 {
+    entries.into_iter().map(|entry| entry.seconds[2]).fold(f64::MIN_POSITIVE, f64::max)
 }
 
 /// Draws medians and ranges on a logarithmic scale from 1 ms.

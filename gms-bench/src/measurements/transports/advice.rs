@@ -1,60 +1,79 @@
 //! Says in a few sentences what two runs mean for the choice of a transport.
 //!
+//! The advice is the README's: take UDP. Only a failure of UDP, or harm to healthy members, changes
+//! it. Differences in speed and cost are named, but not weighed, because their worth depends on the user.
+//!
 //! Five samples can't rank close times. So a transport counts as faster only if all its samples
 //! beat all the other's, which happens by chance once in 126 comparisons.
 
 use super::run::{Run, SAMPLES};
 use crate::harness::Spread;
 
-/// Medians or costs that are closer than this ratio don't matter for the choice.
+/// Medians or costs that are closer than this ratio are not worth naming.
 const RATIO_MIN: f64 = 1.2;
-/// Nor do times that are closer than this many seconds.
+/// Nor are times that are closer than this many seconds.
 const GAP_MIN: f64 = 0.005;
 
-/// Compares the runs of two transports.
-pub(super) fn of(runs: &[Run; 2]) -> String {
-    let name = |index: usize| runs[index].transport.text();
-    match runs.each_ref().map(|run| run.failure.is_none()) {
-        [true, true] => {}
-        [false, false] => {
+const TAKE_UDP: &str = "**Take UDP, unless you need a certificate for each host, or TCP is blocked.**";
+const TAKE_QUIC: &str = "**Take QUIC on this network.**";
+
+/// Compares the run of UDP with that of QUIC.
+pub(super) fn of([udp, quic]: &[Run; 2]) -> String {
+    let mut sentences = match (&udp.failure, &quic.failure) {
+        (None, None) => differences(udp, quic),
+        (None, Some(_)) => vec!["Only UDP finished its run.".into()],
+        (Some(_), None) => vec!["Only QUIC finished its run.".into()],
+        (Some(_), Some(_)) => {
             return "Neither transport finished its run. Try a longer --member-timeout or --patience.".into();
         }
-        [first, _] => {
-            let name = name(usize::from(!first));
-            return format!("Only {name} finished its run, so these figures favour {name}.");
+    };
+    for run in [udp, quic] {
+        if did_harm(run) {
+            let name = run.transport.text();
+            sentences.push(format!("{name} harmed healthy members: try a longer --member-timeout."));
         }
     }
-    let [first, second] = runs;
-    let faster = [leads(first, second), leads(second, first)];
+    let quic_is_sound = quic.failure.is_none() && !did_harm(quic);
+    let needs_quic = udp.failure.is_some() || (did_harm(udp) && quic_is_sound);
+    let advice = if needs_quic { TAKE_QUIC } else { TAKE_UDP };
+    format!("{}\n{advice}", sentences.join(" "))
+}
+
+const fn did_harm(run: &Run) -> bool {
+    run.healthy_removed + run.healthy_isolated > 0
+}
+
+/// A sentence for each clear difference in speed, false warnings and CPU time.
+fn differences(udp: &Run, quic: &Run) -> Vec<String> {
+    let pairs = [(udp, quic), (quic, udp)];
     let mut sentences = Vec::new();
-    for (index, leads) in faster.iter().enumerate().filter(|(_, leads)| !leads.is_empty()) {
-        sentences.push(format!("{} is clearly faster at {}.", name(index), leads.join(" and ")));
+    for (run, other) in pairs {
+        let events = leads(run, other).join(" and ");
+        if !events.is_empty() {
+            sentences.push(format!("{} is clearly faster at {events}.", run.transport.text()));
+        }
     }
     if sentences.is_empty() {
         sentences.push("Neither transport is clearly faster.".into());
     }
-    let harmed = runs.each_ref().map(|run| run.healthy_removed + run.healthy_isolated > 0);
-    for index in (0..2).filter(|index| harmed[*index]) {
-        sentences.push(format!("{} harmed healthy members: try a longer --member-timeout.", name(index)));
+    for (run, other) in pairs {
+        let name = run.transport.text();
+        // One mistake is counted by each member that heard of it, so small differences mean nothing.
+        if other.false_warnings > 2 * run.false_warnings + 2 {
+            sentences.push(format!("{name} gave fewer false warnings."));
+        }
+        if let Some(ratio) = cpu_ratio(run, other)
+            && ratio >= RATIO_MIN
+        {
+            sentences.push(format!("An idle member takes {ratio:.1} times as much CPU over {name}."));
+        }
     }
-    // One mistake is counted by each member that heard of it, so small differences mean nothing.
-    let calmer = (0..2).find(|index| runs[1 - index].false_warnings > 2 * runs[*index].false_warnings + 2);
-    sentences.extend(calmer.map(|index| format!("{} gave fewer false warnings.", name(index))));
-    let cpu = |index: usize| Some(runs[index].member?.cpu_ms).filter(|cpu| *cpu > 0.0);
-    let ratio = |index: usize| Some(cpu(1 - index)? / cpu(index)?).filter(|ratio| *ratio >= RATIO_MIN);
-    let cheaper = (0..2).find_map(|index| Some((index, ratio(index)?)));
-    sentences.extend(cheaper.map(|(index, ratio)| {
-        format!("An idle member takes {ratio:.1} times as much CPU over {}.", name(1 - index))
-    }));
-    // In the order of importance. A time decides only if the other transport leads in none.
-    let only = |flags: [bool; 2]| (flags[0] != flags[1]).then_some(usize::from(flags[1]));
-    let best = only(harmed.map(|is_harmed| !is_harmed))
-        .or(calmer)
-        .or_else(|| only(faster.each_ref().map(|leads| !leads.is_empty())))
-        .or_else(|| cheaper.map(|(index, _)| index));
-    let favoured = best.map_or("neither", name);
-    sentences.push(format!("**These figures favour {favoured}.**"));
-    sentences.join(" ")
+    sentences
+}
+
+fn cpu_ratio(run: &Run, other: &Run) -> Option<f64> {
+    let ratio = run.member?.cpu_ms / other.member?.cpu_ms;
+    ratio.is_finite().then_some(ratio)
 }
 
 /// The events at which `run` is clearly faster than `other`.
@@ -87,27 +106,38 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_times_leave_the_choice_to_cost() {
-        assert_eq!(
-            of(&[run(Carrier::Udp, 0.5, 0.5), run(Carrier::Quic, 1.5, 0.35)]),
-            "Neither transport is clearly faster. An idle member takes 3.0 times as much CPU over QUIC. \
-             **These figures favour UDP.**"
-        );
+    fn overlapping_times_are_no_difference() {
+        let text = of(&[run(Carrier::Udp, 0.5, 0.5), run(Carrier::Quic, 1.5, 0.35)]);
+        let cost = "An idle member takes 3.0 times as much CPU over QUIC.";
+        assert_eq!(text, format!("Neither transport is clearly faster. {cost}\n{TAKE_UDP}"));
     }
 
     #[test]
-    fn harm_outranks_speed_which_outranks_cost() {
-        let (udp, quic) = (run(Carrier::Udp, 0.5, 0.9), run(Carrier::Quic, 1.5, 0.3));
-        let text = of(&[udp.clone(), quic.clone()]);
-        assert!(text.starts_with("QUIC is clearly faster at kills.") && text.ends_with("QUIC.**"), "{text}");
-        for quic in [Run { healthy_removed: 1, ..quic.clone() }, Run { false_warnings: 9, ..quic }] {
-            assert!(of(&[udp.clone(), quic]).ends_with("favour UDP.**"));
+    fn differences_are_named_but_change_no_advice() {
+        let udp = Run { false_warnings: 9, ..run(Carrier::Udp, 1.5, 0.9) };
+        let text = of(&[udp, run(Carrier::Quic, 0.5, 0.3)]);
+        for part in ["QUIC is clearly faster at kills.", "QUIC gave fewer", "CPU over UDP.", TAKE_UDP] {
+            assert!(text.contains(part), "{part}: {text}");
         }
     }
 
     #[test]
-    fn an_unfinished_run_loses() {
-        let udp = Run { failure: Some(String::new()), ..run(Carrier::Udp, 0.5, 0.1) };
-        assert!(of(&[udp, run(Carrier::Quic, 1.5, 0.9)]).starts_with("Only QUIC finished"));
+    fn only_failure_or_harm_speaks_against_udp() {
+        let sound = run(Carrier::Udp, 0.5, 0.1);
+        let failed = Run { failure: Some(String::new()), ..sound.clone() };
+        let removed = Run { healthy_removed: 1, ..sound.clone() };
+        let isolated = Run { healthy_isolated: 1, ..sound.clone() };
+        for (udp, quic, start, end) in [
+            (&failed, &sound, "Only QUIC finished", TAKE_QUIC),
+            (&removed, &sound, "Neither", TAKE_QUIC),
+            (&isolated, &sound, "Neither", TAKE_QUIC),
+            (&sound, &removed, "Neither", TAKE_UDP),
+            (&removed, &isolated, "Neither", TAKE_UDP),
+            (&removed, &failed, "Only UDP finished its run. UDP harmed", TAKE_UDP),
+            (&failed, &failed, "Neither transport finished", "--patience."),
+        ] {
+            let text = of(&[udp.clone(), Run { transport: Carrier::Quic, ..quic.clone() }]);
+            assert!(text.starts_with(start) && text.ends_with(end), "{text}");
+        }
     }
 }

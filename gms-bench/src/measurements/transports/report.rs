@@ -14,11 +14,22 @@ use crate::measurements::scale::idle::Cost;
 /// Picks the samples of one event from a run.
 type Samples = fn(&Run) -> &[f64];
 
-const EVENTS: [(&str, Samples); 4] = [
+const EVENTS: [(&str, Samples); 5] = [
     ("a kill", |run| &run.kill_s),
+    ("a kill of the coordinator, once", |run| &run.coordinator_kill_s),
     ("a lost host: the warning", |run| &run.warning_s),
     ("a lost host: its removal", |run| &run.removal_s),
     ("a join", |run| &run.join_s),
+];
+
+/// Picks one figure from an idle member's cost.
+type Amount = fn(Cost) -> Option<f64>;
+
+/// The costs in the chart, each with its title and unit.
+const COSTS: [(&str, &str, Amount); 3] = [
+    ("an idle member: CPU time", "ms/s", |cost| Some(cost.cpu_ms)),
+    ("an idle member: traffic", "kB/s", |cost| Some(cost.bytes? / 1e3)),
+    ("an idle member: private memory", "MiB", |cost| Some(cost.private_mib)),
 ];
 
 const LEGEND: &str = "\
@@ -43,7 +54,8 @@ pub(super) struct Report {
 impl Report {
     pub(super) fn new(setup: &Setup, loss_percent: f64) -> Self {
         let Setup { members, link, member_timeout, patience, .. } = *setup;
-        let (machine, runs) = (Machine::here(), Vec::new());
+        let machine = Machine::here();
+        let runs = Vec::new();
         Self { machine, members, link, loss_percent, member_timeout, patience, runs }
     }
 
@@ -51,7 +63,8 @@ impl Report {
         let timeout = self.member_timeout.as_secs_f64();
         let mut text = format!("{}, and a member timeout of {timeout} s.\n\n", self.network());
         for run in &self.runs {
-            let (name, doubts) = (run.transport.text(), self.doubts(run));
+            let name = run.transport.text();
+            let doubts = self.doubts(run);
             text.extend(
                 run.failure.iter().map(|why| format!("**The run of {name} ended early:** {why}.\n\n")),
             );
@@ -70,7 +83,8 @@ impl Report {
         text += &table(&Vec::from_iter([""].into_iter().chain(head)), self.rows());
         text += &format!("\n{LEGEND}");
         for run in self.runs.iter().filter(|run| run.unwarned > 0) {
-            let (name, count) = (run.transport.text(), run.unwarned);
+            let name = run.transport.text();
+            let count = run.unwarned;
             text +=
                 &format!("- Over {name}, {count} warnings never came. The removal counts in their place.\n");
         }
@@ -109,8 +123,10 @@ impl Report {
             row("healthy members removed, isolated", &|run| {
                 Some(format!("{}, {}", run.healthy_removed, run.healthy_isolated))
             }),
-            row("an idle member", &|run| cost(run.member?)),
-            row("an idle voter", &|run| cost(run.voter?)),
+            row("an idle member takes", &|run| run.member.map(cpu_and_memory)),
+            row("an idle member sends", &|run| traffic(run.member?)),
+            row("an idle voter takes", &|run| run.voter.map(cpu_and_memory)),
+            row("an idle voter sends", &|run| traffic(run.voter?)),
             row("measured round trip, loss", &|run| {
                 let loss = 100.0 * run.probes.lost as f64 / run.probes.sent as f64;
                 Some(format!("{}, {} %", time(run.probes.rtt_s?.median), two_digits(loss)))
@@ -122,16 +138,34 @@ impl Report {
         rows
     }
 
-    /// A panel for each event, with both transports.
+    /// A panel for each event and each cost, with both transports.
     pub(super) fn chart(&self) -> String {
-        let panel = |(title, samples): (&str, Samples)| {
-            let entry =
-                |run: &Run| Some(Entry::new(run.transport.text().into(), spread(samples(run))?, true));
-            Panel { title: title.into(), entries: self.runs.iter().filter_map(entry).collect() }
-        };
+        let mut panels = Vec::new();
+        for (title, samples) in EVENTS {
+            panels.push(self.panel(title, |run| spread(samples(run)), time));
+        }
+        for (title, unit, amount) in COSTS {
+            let label = |value| format!("{} {unit}", two_digits(value));
+            panels.push(self.panel(title, |run| Spread::of(amount(run.member?)), label));
+        }
         let is_trusted = self.runs.iter().all(|run| self.doubts(run).is_empty());
         let note = if is_trusted { "" } else { "The machine fell behind, so don't trust these figures." };
-        chart::ranges(&format!("Time until all know: {}", self.network()), &EVENTS.map(panel), note)
+        chart::bars_by_panel(&format!("Time until all know, and cost: {}", self.network()), panels, note)
+    }
+
+    fn panel(
+        &self,
+        title: &str,
+        values: impl Fn(&Run) -> Option<Spread>,
+        label: impl Fn(f64) -> String,
+    ) -> Panel {
+        let mut entries = Vec::new();
+        for run in &self.runs {
+            let Some(values) = values(run) else { continue };
+            let entry = Entry::new(run.transport.text().into(), values, true);
+            entries.push(Entry { label: label(values.median), ..entry });
+        }
+        Panel { title: title.into(), entries }
     }
 }
 
@@ -160,13 +194,16 @@ fn spread(times: &[f64]) -> Option<Spread> {
     Spread::of(times.iter().copied())
 }
 
-fn range(Spread { min, median, max, .. }: Spread) -> String {
-    format!("{} ({} to {})", time(median), time(min), time(max))
+fn range(Spread { count, min, median, max, .. }: Spread) -> String {
+    if count == 1 { time(median) } else { format!("{} ({} to {})", time(median), time(min), time(max)) }
 }
 
-fn cost(Cost { cpu_ms, packets, bytes, private_mib }: Cost) -> Option<String> {
-    let [cpu, packets, kilobytes, memory] = [cpu_ms, packets?, bytes? / 1e3, private_mib].map(two_digits);
-    Some(format!("{cpu} ms/s, {packets} packets/s, {kilobytes} kB/s, {memory} MiB"))
+fn cpu_and_memory(cost: Cost) -> String {
+    format!("{} ms/s, {} MiB", two_digits(cost.cpu_ms), two_digits(cost.private_mib))
+}
+
+fn traffic(cost: Cost) -> Option<String> {
+    Some(format!("{} packets/s, {} kB/s", two_digits(cost.packets?), two_digits(cost.bytes? / 1e3)))
 }
 
 #[cfg(test)]
@@ -178,6 +215,7 @@ mod tests {
         let cost = Some(Cost { cpu_ms: 0.512, packets: Some(29.0), bytes: Some(3456.0), private_mib: 2.04 });
         let udp = Run {
             kill_s: vec![0.456, 0.471, 1.234],
+            coordinator_kill_s: vec![0.68],
             warning_s: vec![1.5],
             removal_s: vec![6.04; 5],
             join_s: vec![0.0123, 0.0123],
@@ -209,9 +247,12 @@ mod tests {
             "| a kill | 470 ms (460 ms to 1.2 s) | 470 ms (460 ms to 1.2 s) |",
             "| a join | 12 ms (12 ms to 12 ms) | 12 ms (12 ms to 12 ms) |",
             "| false warnings | 0 in 70 s | 2 in 70 s |",
-            "| an idle voter | 0.51 ms/s, 29 packets/s, 3.5 kB/s, 2.0 MiB | – |",
+            "| a kill of the coordinator, once | 680 ms | 680 ms |",
+            "| an idle voter takes | 0.51 ms/s, 2.0 MiB | – |",
+            "| an idle voter sends | 29 packets/s, 3.5 kB/s | – |",
             "| measured round trip, loss | 80 ms, 2.1 % | 80 ms, 2.1 % |",
-            "Neither transport is clearly faster. **These figures favour neither.**",
+            "Neither transport is clearly faster.",
+            "**Take UDP, unless you need a certificate for each host, or TCP is blocked.**",
         ] {
             assert!(text.lines().any(|it| it == line), "{line}\n{text}");
         }
@@ -220,7 +261,7 @@ mod tests {
     #[test]
     fn too_few_samples_favour_no_transport() {
         let text = report(|quic| quic.removal_s.truncate(4)).markdown();
-        assert!(text.ends_with("Raise --patience.\n") && !text.contains("favour"), "{text}");
+        assert!(text.ends_with("Raise --patience.\n") && !text.contains("Take "), "{text}");
     }
 
     #[test]
@@ -228,10 +269,20 @@ mod tests {
         let report = report(|quic| quic.cpu_busy_percent = 99);
         let text = report.markdown();
         assert!(
-            text.contains("figures of QUIC:** the CPU was 99 % busy.") && !text.contains("favour"),
+            text.contains("figures of QUIC:** the CPU was 99 % busy.") && !text.contains("Take "),
             "{text}"
         );
         assert!(report.chart().contains("fell behind"));
         assert_eq!(serde_json::json!(report)["runs"][1]["doubts"][0], "the CPU was 99 % busy");
+    }
+
+    #[test]
+    fn each_time_and_cost_fills_its_panel() {
+        let svg = report(|_| {}).chart();
+        for label in [">12 ms<", ">6.0 s<", ">0.51 ms/s<", ">3.5 kB/s<", ">2.0 MiB<"] {
+            assert!(svg.contains(label), "{label}");
+        }
+        // Only the kills have a median below their maximum.
+        assert_eq!(svg.matches(r#"width="280.0""#).count(), 14, "{svg}");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A run forms a cluster and measures its idle cost. Then it kills a member and loses a host, in
 //! turn. After each fault a new member joins on a new host, so every sample has the same size.
-//! The victim is always the oldest member without a vote.
+//! The victim is the oldest member without a vote. Last, the run kills the coordinator.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde::Serialize;
 
 use crate::harness::routed::{Link, Probed, Routed, Routing};
-use crate::harness::{self, Carrier, Failure, Hosts, Interrupt, Net, Ticks, nanos, now, tell, time};
+use crate::harness::{self, Carrier, Failure, Hosts, Interrupt, Net, Ticks, nanos, now, phase, tell, time};
 use crate::measurements::scale::crowd::{Crowd, Plan, SEEDS, Seen, seconds};
 use crate::measurements::scale::harm::Harm;
 use crate::measurements::scale::idle::{self, Cost};
@@ -48,6 +48,8 @@ pub(super) struct Run {
     /// Why the run ended early.
     pub(super) failure: Option<String>,
     pub(super) kill_s: Vec<f64>,
+    /// Has at most one sample, because three voters can lose only one.
+    pub(super) coordinator_kill_s: Vec<f64>,
     /// For a member that got no warning of a lost host, the removal counts.
     pub(super) warning_s: Vec<f64>,
     /// How often that happened.
@@ -92,7 +94,8 @@ impl Run {
         let common = harness::Setup::on_loopback(Some(setup.gms.clone()), hosts, setup.member_timeout)?;
         let mut cluster = Hosts::new(harness::Setup { transport, ..common }, setup.interrupt.clone())?;
         cluster.net = Net::Routed(Routed::new(hosts, setup.link, &setup.interrupt)?);
-        let (begun, ticks) = (now(), Ticks::now());
+        let begun = now();
+        let ticks = Ticks::now();
         let mut crowd = Crowd::start(cluster, Plan::one_per_host(setup.members, setup.patience))?;
         match run.sample(setup, &mut crowd, begun) {
             Ok(()) => {}
@@ -130,16 +133,16 @@ impl Run {
         // Heartbeats repeat after three intervals. Voters remove no silent member in their first
         // 1.25 member timeouts, and this outlasts those too.
         let (voter, member) = idle::measure(crowd, setup.heartbeat_interval() * 6)?;
-        (self.voter, self.member) = (Some(voter), Some(member));
+        self.voter = Some(voter);
+        self.member = Some(member);
         let budget = setup.patience.max(setup.member_timeout * PATIENCE_TIMEOUTS) * BUDGET;
         for round in 0..2 * SAMPLES {
             if now() > begun + nanos(budget) {
                 self.tell(&format!("out of time after {round} faults: for more, raise --patience"));
-                break;
+                return Ok(());
             }
             let victim = SEEDS + round;
-            let origin = crowd.seen[victim].whole_since.unwrap_or(begun);
-            crowd.sleep_until(moment(origin, nanos(setup.heartbeat_interval()), round / 2, now()))?;
+            wait_for_phase(setup, crowd, victim, phase::of(round / 2, SAMPLES))?;
             let fault = if round % 2 == 0 {
                 self.kill(setup, crowd, victim)?
             } else {
@@ -152,6 +155,18 @@ impl Run {
             self.join_s.push(joined);
             self.tell(&format!("{} of {}: {fault}, a join {}", round + 1, 2 * SAMPLES, time(joined)));
         }
+        self.kill_coordinator(setup, crowd)
+    }
+
+    fn kill_coordinator(&mut self, setup: &Setup, crowd: &mut Crowd) -> Result<(), Stop> {
+        let Some(victim) = crowd.seen[0].coordinator else { return Ok(()) };
+        wait_for_phase(setup, crowd, victim, phase::of(0, 1))?;
+        crowd.end(&[victim], Signal::KILL)?;
+        let begun = crowd.lost_at[&victim];
+        let missed = "not all noticed the coordinator's kill";
+        let removed = wait(setup, crowd, missed, begun, |seen| seen.removed(victim, begun))?;
+        self.coordinator_kill_s.push(removed);
+        self.tell(&format!("a kill of the coordinator {}", time(removed)));
         Ok(())
     }
 
@@ -207,22 +222,10 @@ fn wait(
     Ok(seconds(begun, crowd.last(moment)?.ok_or_else(missed)?))
 }
 
-/// When to inject the fault of this `sample`, so that the samples cover the heartbeat interval evenly.
-///
-/// In a small cluster, a member restarts its heartbeats when it lists a joiner, at `origin`. The
-/// fault comes at least one interval later, when the join's traffic is over.
-fn moment(origin: u64, interval: u64, sample: usize, now: u64) -> u64 {
-    let first = origin + interval + interval * (2 * sample as u64 + 1) / (2 * SAMPLES as u64);
-    first + now.saturating_sub(first).next_multiple_of(interval)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn faults_cover_the_heartbeat_interval_evenly() {
-        assert_eq!([0, 1, 2, 3, 4].map(|sample| moment(7, 100, sample, 0)), [117, 137, 157, 177, 197]);
-        assert_eq!([0, 4].map(|sample| moment(7, 100, sample, 950)), [1017, 997]);
-    }
+/// Waits for a fault's moment. It comes at least one interval after the last join, when that traffic is over.
+fn wait_for_phase(setup: &Setup, crowd: &Crowd, victim: usize, phase: f64) -> Result<(), Failure> {
+    let interval = nanos(setup.heartbeat_interval());
+    let rested_at = crowd.seen[victim].whole_since.unwrap_or(0) + interval;
+    let heartbeat = crowd.estimate_heartbeat(victim);
+    crowd.sleep_until(phase::next_moment(heartbeat, interval, phase, rested_at.max(now())))
 }
