@@ -1,4 +1,4 @@
-//! Compares transports in detection latency and heartbeat throughput, and ends with one table.
+//! Compares transports in detection latency and heartbeat throughput, and ends with a table of each.
 //!
 //! Detection runs from a signal to a real process until the last survivor knows. Throughput counts
 //! the heartbeats that one member receives, records and answers in a second of its CPU time.

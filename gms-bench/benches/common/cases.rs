@@ -142,11 +142,14 @@ impl Cases {
     }
 
     pub(crate) fn throughput(&mut self, sizes: &[usize]) {
+        // The bare loop runs right after the transports at each size, but in no other group.
+        self.transports.push(throughput::BARE_LOOP);
         self.each("heartbeat throughput", Some(Figure::Throughput), sizes, |recipe, factory, peers| {
             let rates = throughput::measure(recipe, factory, peers)?;
             // Criterion draws the number of elements on the x-axis, so an iteration has one for each peer.
             Ok(rates.iter().map(|rate| Duration::from_secs_f64(rate.cpu_ns() * peers as f64 / 1e9)).collect())
         });
+        self.transports.pop();
     }
 }
 

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use gms_bench::harness::member::{self, MemberArgs};
-use gms_bench::harness::{Failure, Interrupt, myself, print, raise_descriptors, tell};
-use gms_bench::measurements::summary::Summary;
+use gms_bench::harness::{Failure, Interrupt, myself, print, raise_descriptors, tell, write_file};
+use gms_bench::measurements::summary::{Summary, THROUGHPUT_CHART};
 use gms_bench::measurements::throughput::{self, PeersArgs};
 
 use super::cases::Cases;
@@ -50,6 +50,11 @@ fn measure(benchmarks: fn(&mut Cases)) -> Result<(), Failure> {
     if written_at(&report) != before {
         // This goes to standard error, so that a saved table names no local path.
         tell(&format!("\nCharts: {}", report.display()));
+        if let Some(chart) = cases.summary.chart() {
+            let folder = super::output_directory();
+            write_file(&folder, THROUGHPUT_CHART, &chart)?;
+            tell(&format!("Throughput: {}", folder.join(THROUGHPUT_CHART).display()));
+        }
     }
     Ok(())
 }

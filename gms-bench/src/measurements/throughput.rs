@@ -8,15 +8,18 @@
 //! another process, whose CPU time does not count. Each sends its next heartbeat as soon as the last
 //! is answered, without waiting for the other peers. No peer has two in flight, because QUIC would
 //! put them into one packet, which it can't do at one heartbeat a second.
+//!
+//! The rate depends much on the machine, so a [bare loop](BARE_LOOP) answers such peers too.
 
+mod bare;
 mod member;
 mod peers;
 
 use std::error::Error;
 use std::ffi::OsString;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::process::Stdio;
+use std::process::{ChildStdout, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,14 +28,17 @@ use tokio::runtime::Runtime;
 
 use super::detection::Recipe;
 use super::limits::Rate;
-use super::summary::SAMPLES;
-use crate::harness::{Factory, Failure, Hosts, Setup};
+use super::summary::{BARE_HEADING, SAMPLES};
+use crate::harness::{Factory, Failure, Hosts, Running, Setup};
 use member::Member;
 use peers::Peers;
 
 /// How long each sample counts heartbeats.
 const SAMPLE: Duration = Duration::from_millis(150);
 const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// Stands in for a transport, to [`measure`] a plain socket that only returns each datagram.
+pub const BARE_LOOP: Factory = Factory { name: "bare", heading: BARE_HEADING, bind: bare::bind_peer };
 
 /// The arguments of the peers' process.
 #[derive(Clone, Debug, clap::Args)]
@@ -55,24 +61,53 @@ pub struct PeersArgs {
 /// A transport fails, or the member gets no heartbeats.
 pub fn measure(recipe: Recipe<'_>, factory: Factory, peers: usize) -> Result<Vec<Rate>, Failure> {
     let setup = Setup { bench: recipe.bench.into(), ..Setup::without_gms(1, recipe.timeout)? };
-    let (hosts, runtime) = (Hosts::new(setup, recipe.interrupt.clone())?, runtime()?);
-    let measured = runtime.block_on(async {
-        let transport = open(factory).await?;
-        let me = transport.endpoint().addr.to_string();
+    let hosts = Hosts::new(setup, recipe.interrupt.clone())?;
+    let start_peers = |member: SocketAddr| {
         let mut words = vec![OsString::from(recipe.program)];
-        words.extend(["peers", "--transport", factory.name, &peers.to_string(), &me].map(OsString::from));
-        let mut process = hosts.spawn_reporter(0, words, "peers", |it| it.stdout(Stdio::piped()))?;
-        let mut lines = BufReader::new(process.0.stdout.take().expect("it is piped")).lines();
-        let line =
-            member::echo_until(&*transport, tokio::task::spawn_blocking(move || lines.next())).await??;
-        let addresses = serde_json::from_str(&line.ok_or("the peers ended")??)?;
-        let mut member = Member::new(Arc::clone(&transport), addresses);
-        let rates = member.rates(SAMPLES, SAMPLE).await;
-        drop(process);
-        transport.close().await;
-        rates
-    });
+        words.extend(
+            ["peers", "--transport", factory.name, &peers.to_string(), &member.to_string()]
+                .map(OsString::from),
+        );
+        hosts.spawn_reporter(0, words, "peers", |it| it.stdout(Stdio::piped()))
+    };
+    let measured = if factory.name == BARE_LOOP.name {
+        measure_bare_loop(start_peers)
+    } else {
+        runtime()?.block_on(measure_member(factory, start_peers))
+    };
     measured.map_err(|error| failed(format!("{error}. {}", hosts.text_of("peers.log")).trim()))
+}
+
+async fn measure_member(
+    factory: Factory,
+    start_peers: impl FnOnce(SocketAddr) -> Result<Running, Failure>,
+) -> Result<Vec<Rate>, Box<dyn Error>> {
+    let transport = open(factory).await?;
+    let mut process = start_peers(transport.endpoint().addr)?;
+    let mut lines = output_of(&mut process);
+    let line = member::echo_until(&*transport, tokio::task::spawn_blocking(move || lines.next())).await??;
+    let addresses = serde_json::from_str(&line.ok_or("the peers ended")??)?;
+    let mut member = Member::new(Arc::clone(&transport), addresses);
+    let rates = member.rates(SAMPLES, SAMPLE).await;
+    drop(process);
+    transport.close().await;
+    rates
+}
+
+fn measure_bare_loop(
+    start_peers: impl FnOnce(SocketAddr) -> Result<Running, Failure>,
+) -> Result<Vec<Rate>, Box<dyn Error>> {
+    let socket = bare::bind()?;
+    let mut process = start_peers(socket.local_addr()?)?;
+    let mut lines = output_of(&mut process);
+    let connecting = std::thread::spawn(move || lines.next());
+    bare::echo_until(&socket, |_| connecting.is_finished())?;
+    connecting.join().expect("reading does not panic").ok_or("the peers ended")??;
+    Ok(bare::rates(&socket, SAMPLES, SAMPLE)?)
+}
+
+fn output_of(peers: &mut Running) -> Lines<BufReader<ChildStdout>> {
+    BufReader::new(peers.0.stdout.take().expect("it is piped")).lines()
 }
 
 /// Connects the peers, prints their addresses, and sends heartbeats until the process is killed.
@@ -81,7 +116,7 @@ pub fn measure(recipe: Recipe<'_>, factory: Factory, peers: usize) -> Result<Vec
 ///
 /// A transport fails, or the member does not answer.
 pub fn run_peers(args: &PeersArgs, transports: &[Factory]) -> Result<(), Failure> {
-    let factory = Factory::find(transports, &args.transport)?;
+    let factory = Factory::find(&[transports, &[BARE_LOOP]].concat(), &args.transport)?;
     let ended = runtime()?.block_on(async {
         let mut transports = Vec::new();
         for _ in 0..args.count {
@@ -158,5 +193,19 @@ mod tests {
     async fn a_peer_over_udp_keeps_its_thread_like_one_over_quic() {
         let peer = open_peer(Carrier::Udp.factory()).await.unwrap();
         assert!(peer.hand_over_io().is_some());
+    }
+
+    #[tokio::test]
+    async fn peers_take_a_returned_heartbeat_as_answered() {
+        let socket = bare::bind().unwrap();
+        let address = socket.local_addr().unwrap();
+        // Peers that waited for an ack would send too few before the loop gives up.
+        let echoing = tokio::task::spawn_blocking(move || bare::echo_until(&socket, |count| count == 500));
+        let others = vec![open_peer(BARE_LOOP).await.unwrap(), open_peer(BARE_LOOP).await.unwrap()];
+        let peers = Peers::connect(others, address).await.unwrap();
+        tokio::select! {
+            count = echoing => assert_eq!(count.unwrap().unwrap(), 500),
+            ended = peers.send_heartbeats() => panic!("{ended:?}"),
+        }
     }
 }

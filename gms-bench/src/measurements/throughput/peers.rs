@@ -81,20 +81,24 @@ async fn beat(
 ) -> Result<(), TransportError> {
     loop {
         send(&*peer, to, &heartbeat).await?;
-        if let Ok(answer) = timeout(LOST_AFTER, answer_to(&*peer, heartbeat.head.number)).await {
+        if let Ok(answer) = timeout(LOST_AFTER, answer_to(&*peer, &heartbeat.head)).await {
             heartbeat.head.echo = Some(Echo { number: answer?.head.number, age_us: 0 });
         }
         heartbeat.head.number += 1;
     }
 }
 
-/// Waits for the answer that acks `number`. A late answer must not start a second heartbeat.
-async fn answer_to(peer: &dyn Transport, number: u64) -> Result<Datagram, TransportError> {
+/// Waits for the answer that acks `sent`. A late answer must not start a second heartbeat.
+async fn answer_to(peer: &dyn Transport, sent: &Head) -> Result<Datagram, TransportError> {
     let decode = |arrival| match arrival {
         Incoming::Datagram { bytes, .. } => decode_datagram(&bytes).ok(),
         _ => None,
     };
-    let acks = |answer: &Datagram| answer.head.echo.is_some_and(|echo| echo.number == number);
+    let acks = |answer: &Datagram| {
+        // The bare loop returns the heartbeat itself.
+        let is_returned = answer.head == *sent;
+        is_returned || answer.head.echo.is_some_and(|echo| echo.number == sent.number)
+    };
     loop {
         let mut arrived = Vec::new();
         peer.receive(&mut arrived).await?;
