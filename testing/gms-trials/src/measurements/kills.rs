@@ -13,13 +13,15 @@ use gms_core::clock;
 use rustix::process::Signal;
 
 use crate::harness::args::program;
-use crate::harness::{Cluster, Failure, Interrupt, Setup, Spread, gms_or_default, now, print, tell};
+use crate::harness::{
+    Cluster, Failure, Interrupt, Setup, Spread, gms_or_default, now, phase, print, table, tell,
+};
 
 const MEMBERS: usize = 10;
 /// The number of voting members. They are the first ones.
 const SEEDS: usize = 3;
 const VICTIMS: [usize; 2] = [1, 3];
-/// One heartbeat interval. The kill comes at random, one to two intervals after the cluster forms.
+/// One heartbeat interval. The kills are spread evenly over the second one after the cluster forms.
 const REST: Duration = Duration::from_secs(1);
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -48,7 +50,7 @@ pub(crate) fn command(args: &KillsArgs) -> Result<(), Failure> {
             // Kill at most one voter, because the other two are needed for a majority.
             let seed = chance.usize(..SEEDS);
             let victims = chance.choose_multiple((SEEDS..MEMBERS).chain([seed]), count);
-            let rest = REST.mul_f64(1.0 + chance.f64());
+            let rest = REST.mul_f64(1.0 + phase::of(usize::from(repeat - 1), args.repeats.into()));
             for (name, build) in &builds {
                 let ms = measure(build, &victims, rest, interrupt.clone())?;
                 tell(&format!("{repeat:>3}  {count} killed  {name:<10}  {ms:.2} ms"));
@@ -57,11 +59,17 @@ pub(crate) fn command(args: &KillsArgs) -> Result<(), Failure> {
         }
         builds.reverse();
     }
-    print("| killed | build | runs | median | largest |\n| --- | --- | --- | --- | --- |\n")?;
-    times.into_iter().try_for_each(|((killed, name), times)| {
+    let rows = times.into_iter().map(|((killed, name), times)| {
         let Spread { count, median, max, .. } = Spread::of(times).expect("each entry has a time");
-        print(&format!("| {killed} of {MEMBERS} | {name} | {count} | {median:.2} ms | {max:.2} ms |\n"))
-    })
+        [
+            format!("{killed} of {MEMBERS}"),
+            name.into(),
+            count.to_string(),
+            format!("{median:.2} ms"),
+            format!("{max:.2} ms"),
+        ]
+    });
+    print(&table(&["killed", "build", "runs", "median", "largest"], rows))
 }
 
 /// Returns the milliseconds from the kill until the last survivor has a view without the victims.

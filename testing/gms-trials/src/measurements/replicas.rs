@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::harness::args::program;
 use crate::harness::{
     Cluster, DASH, Failure, GMS, Interrupt, Running, SELDOM, Setup, Spread, Tail, create_out, median, name,
-    nanos, now, print, raise_descriptors, table, tell, time, write_json,
+    nanos, now, phase, print, raise_descriptors, table, tell, time, write_json,
 };
 
 const VOTERS: usize = 3;
@@ -69,7 +69,8 @@ pub(crate) fn command(args: &ReplicasArgs) -> Result<(), Failure> {
         for pair in 1..=args.pairs {
             tell(&format!("{size} members: pair {pair} of {}", args.pairs));
             // Heartbeats come once a second, so a fixed moment would bias the result.
-            let (delay, voter) = (Duration::from_millis(chance.u64(..1000)), chance.usize(..VOTERS - 1));
+            let delay = Duration::from_secs_f64(phase::of(usize::from(pair - 1), args.pairs.into()));
+            let voter = chance.usize(..VOTERS - 1);
             sides.iter_mut().try_for_each(|side| side.measure(voter, delay))?;
         }
         let (seeds, replicas) = (&sides[0].samples, &sides[1].samples);

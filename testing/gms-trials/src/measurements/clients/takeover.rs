@@ -10,7 +10,6 @@
 
 use std::time::Duration;
 
-use fastrand::Rng;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -18,7 +17,7 @@ use super::servers::Servers;
 use super::{Bench, cell, heading, ratio};
 use crate::harness::rivals::HOSTS;
 use crate::harness::{
-    Cluster, Failure, Language, PYTHON, Process, Service, Write, now, plain_program, print,
+    Cluster, Failure, Language, PYTHON, Process, Service, Write, now, phase, plain_program, print,
 };
 
 /// The process that is killed.
@@ -43,22 +42,23 @@ pub(super) fn measure(bench: &Bench<'_>) -> Result<(), Failure> {
     let ours = [Client::Python].into_iter().chain(others).chain([Client::Lead]);
     let (mut ours, mut etcdctl): (Vec<_>, _) =
         (ours.map(|client| (client, Vec::new())).collect(), Vec::new());
-    let mut rng = Rng::with_seed(now());
-    for place in bench.places() {
+    let repeats = bench.places().count();
+    for (repeat, place) in bench.places().enumerate() {
         // GMS's rounds are much shorter than etcd's, so run one on every host.
         for place in 0..HOSTS {
             for (client, ms) in &mut ours {
-                ms.push(client.round(&mut gms, place, &mut rng)?);
+                ms.push(client.round(&mut gms, place, phase::of(repeat * HOSTS + place, repeats * HOSTS))?);
             }
         }
         if let Some(etcd) = &mut etcd {
-            etcdctl.push(Client::Etcdctl.round(etcd, place, &mut rng)?);
+            etcdctl.push(Client::Etcdctl.round(etcd, place, phase::of(repeat, repeats))?);
         }
     }
     // Each of these rounds kills one of the three voters, so it needs a new cluster.
-    let mut lose_member =
-        |place| Client::LeadsMember.round(&mut Servers::gms(bench, HOSTS)?, place, &mut rng);
-    ours.push((Client::LeadsMember, bench.places().map(&mut lose_member).collect::<Result<_, _>>()?));
+    let lose_member = |(repeat, place)| {
+        Client::LeadsMember.round(&mut Servers::gms(bench, HOSTS)?, place, phase::of(repeat, repeats))
+    };
+    ours.push((Client::LeadsMember, bench.places().enumerate().map(lose_member).collect::<Result<_, _>>()?));
     for (client, ms) in ours.iter().map(|(client, ms)| (*client, ms)).chain([(Client::Etcdctl, &etcdctl)]) {
         print(&format!("| {client} | {} | {} | {} |\n", ms.len(), cell(ms, 1), ratio(&etcdctl, ms)))?;
     }
@@ -68,7 +68,7 @@ pub(super) fn measure(bench: &Bench<'_>) -> Result<(), Failure> {
 impl Client {
     /// Kills the holder at `place`. Returns the milliseconds until the next host writes its first
     /// line.
-    fn round(self, servers: &mut Servers, place: usize, rng: &mut Rng) -> Result<f64, Failure> {
+    fn round(self, servers: &mut Servers, place: usize, phase: f64) -> Result<f64, Failure> {
         // Use a new job name, so that this round does not wait for the previous round's leases.
         let (began, next) = (now(), (place + 1) % HOSTS);
         let (job, at) = (format!("job-{began}"), servers.address(place));
@@ -78,10 +78,10 @@ impl Client {
         servers.until("the second client did not queue", |cluster| {
             self.queue(cluster, &at, &job).filter(|all| *all == 2)
         })?;
-        // etcd's 10 s lease is renewed every 3.3 s. Kill at a random point of that cycle, because
+        // etcd's 10 s lease is renewed every 3.3 s. Kill at this `phase` of that cycle, because
         // the rest of the lease decides the takeover time.
-        let pause_ms = if self == Self::Etcdctl { 0..3333 } else { 100..300 };
-        std::thread::sleep(Duration::from_millis(rng.u64(pause_ms)));
+        let pause_ms = if self == Self::Etcdctl { 3333.0 * phase } else { 100.0 + 200.0 * phase };
+        std::thread::sleep(Duration::from_millis(pause_ms as u64));
         let tree = holder.main().map_or_else(Vec::new, Process::tree);
         let killed = now();
         if self == Self::LeadsMember {

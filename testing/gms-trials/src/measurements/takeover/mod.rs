@@ -21,7 +21,7 @@ pub use fault::Fault;
 
 use crate::harness::args::{check_timeout, duration, program};
 use crate::harness::{
-    Carrier, Cluster, Excuse, Failure, Interrupt, Setup, Spread, lab_obstacle, print, table, tell,
+    Carrier, Cluster, Excuse, Failure, Interrupt, Setup, Spread, lab_obstacle, phase, print, table, tell,
 };
 use contest::ContestArgs;
 use round::{SIZE, round, until_ready};
@@ -113,12 +113,13 @@ fn measure(
     args: &TakeoverArgs,
 ) -> Result<Pair, Failure> {
     let mut pair = [None; 2];
+    let phase = phase::of(repeat, args.repeats.into());
     for turn in 0..clusters.len() {
         // The builds take turns at going first.
         let build = (turn + repeat) % clusters.len();
         let name = format!("{:>3}  {fault:<9}{}", repeat + 1, ["", "  baseline"][build]);
         let excuse = [Excuse::Nothing, Excuse::Everything][build];
-        let took = round(&mut clusters[build], fault, repeat, args.member_timeout, excuse);
+        let took = round(&mut clusters[build], fault, repeat, phase, args.member_timeout, excuse);
         pair[build] = took.map_err(|failure| match failure {
             Failure::Fault(why) => Failure::Fault(format!("{name}  {why}")),
             other => other,

@@ -21,14 +21,16 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// Runs one round. Returns the takeover time in milliseconds, or `None` if the job rightly stayed.
 ///
 /// `t` is the member timeout. `excuse` says which late writes to tolerate when a frozen owner
-/// resumes.
+/// resumes. The fault waits for the share `phase` of a heartbeat interval.
 pub(super) fn round(
     cluster: &mut Cluster,
     fault: Fault,
     repeat: usize,
+    phase: f64,
     t: Duration,
     excuse: Excuse,
 ) -> Result<Option<f64>, Failure> {
+    cluster.until((t / 5).mul_f64(phase), |_| false)?;
     let owner = until_ready(cluster)?;
     let begun = now();
     inflict(cluster, fault, repeat, owner.place)?;

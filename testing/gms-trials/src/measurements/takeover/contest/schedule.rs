@@ -85,10 +85,13 @@ impl Schedule {
         if times.len() >= self.repeats || (is_enough && now() > self.deadline) {
             return Ok(State::Done);
         }
-        // The fault should come at a random point between two heartbeats. They are less than half a
+        // The faults should cover the time between two heartbeats. Those are less than half a
         // takeover apart, so that is the range of the delay.
         let spread_ms = times.last().copied().flatten().map_or(1000.0, |ms| (ms / 2.0).min(4000.0));
-        Ok(State::Resting { until: now() + nanos(QUIET) + (self.chance.f64() * spread_ms * 1e6) as u64 })
+        // Any five rounds in a row hit each fifth of it. The point within a fifth is random, because
+        // equal steps could match a system's interval.
+        let share = ((times.len() % ROUNDS_MIN) as f64 + self.chance.f64()) / ROUNDS_MIN as f64;
+        Ok(State::Resting { until: now() + nanos(QUIET) + (share * spread_ms * 1e6) as u64 })
     }
 
     /// Injects the fault, or first moves the job if it is on the wrong host for this case.
