@@ -59,6 +59,12 @@ impl Tuning {
         Self { heartbeat_interval_ms: Some(interval), recipients: Some(1), ..Self::at(member_timeout) }
     }
 
+    /// Returns `name`, followed by what differs from the defaults.
+    pub fn label(&self, name: &str) -> String {
+        let text = self.text();
+        if text.is_empty() { name.into() } else { format!("{name} ({text})") }
+    }
+
     /// Describes what differs from the defaults, such as `QUIC` or
     /// `T 2 s, interval 1 s, recipients 1`.
     pub fn text(&self) -> String {
@@ -121,8 +127,10 @@ impl Peer {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum System {
-    /// GMS.
+    /// The library of GMS.
     Gms(Tuning),
+    /// The program `gms run`. Of the settings, it takes the transport and T.
+    Program(Tuning),
     /// Another system.
     Peer(Peer),
 }
@@ -132,24 +140,28 @@ impl System {
     pub fn name(&self) -> String {
         match self {
             Self::Peer(peer) => peer.name().to_owned(),
-            Self::Gms(tuning) => match tuning.text() {
-                text if text.is_empty() => "gms".to_owned(),
-                text => format!("gms ({text})"),
-            },
+            Self::Gms(tuning) => tuning.label("gms"),
+            Self::Program(tuning) => tuning.label("gms run"),
         }
+    }
+
+    /// The heartbeat interval, if it is GMS.
+    pub fn gms_interval(&self) -> Option<Duration> {
+        let (Self::Gms(tuning) | Self::Program(tuning)) = self else { return None };
+        Some(Duration::from_millis(tuning.heartbeat_interval_ms.unwrap_or(tuning.member_timeout_ms / 5)))
     }
 
     /// Whether its members get a key or certificates.
     pub const fn encrypts(&self) -> bool {
         match self {
-            Self::Gms(_) => true,
+            Self::Gms(_) | Self::Program(_) => true,
             Self::Peer(peer) => peer.encrypts(),
         }
     }
 
     /// Whether it is GMS.
     pub const fn is_gms(&self) -> bool {
-        matches!(self, Self::Gms(_))
+        matches!(self, Self::Gms(_) | Self::Program(_))
     }
 }
 
@@ -218,6 +230,7 @@ impl Tools {
                 }
                 words
             }
+            System::Program(_) => return Err(Failure::fault("gms run has no driver: start it from --gms")),
             System::Peer(Peer::Serf) => return Ok(serf(me, name, seeds)),
             System::Peer(peer) => {
                 let drivers = self.drivers.as_ref().ok_or_else(|| {

@@ -390,10 +390,15 @@ fn the_headline_goes_on_after_a_failed_part() {
 #[ignore = "a benchmark, left to scripts/long.sh; add --ignored to run it"]
 fn each_part_of_the_headline_keeps_its_chart() {
     if can_run("the headline's charts", &[]) {
-        let dir = Folder::new();
-        dir.run("headline --quick --only=detection,cost --out .", 0);
+        let dir = Folder::with_gms();
+        dir.run("headline --quick --only=detection,cost --gms gms --out .", 0);
         assert!(dir.read("detection.svg").contains("One process is killed"));
         assert!(dir.read("cost.svg").contains("bytes/s"));
+        assert!(dir.read("detection.svg").contains("The coordinator is killed"));
+        let costs = dir.read("cost.md");
+        for row in ["| gms library (T 2 s) |", "| gms run (T 2 s) |", "| gms run (QUIC, T 2 s) |"] {
+            assert!(MEMBER_MIB.contains(&figures(&costs, row)[3]), "{costs}");
+        }
         let page = dir.read("speed.md");
         assert!(page.contains("| warning of a lost host |") && !page.contains(".svg"), "{page}");
         for run in dir.json("detection.json")["runs"].as_array().unwrap() {

@@ -170,7 +170,7 @@ impl Bench<'_> {
             command.arg("--out").arg(out);
         }
         for (flag, build, is_taken, is_named) in [
-            ("--gms", &self.gms, part.takes_gms(), self.args.gms.is_some()),
+            ("--gms", &self.gms, part.takes_gms(), self.args.gms.is_some() || part.needs_gms_named()),
             ("--baseline", &self.args.baseline, part.takes_baseline(), true),
         ] {
             if is_taken && let Some(build) = build {

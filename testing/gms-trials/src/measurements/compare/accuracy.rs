@@ -26,7 +26,7 @@ use super::systems;
 use crate::harness::args::{duration, program};
 use crate::harness::{
     Burden, Carrier, Failure, Interrupt, Machine, Members, Peer, Process, System, Ticks, Tools, create_out,
-    drivers, gms_or_default, myself, now, print, tell, write_file, write_json,
+    drivers, gms_or_default, myself, now, phase, print, tell, write_file, write_json,
 };
 
 const MEMBERS: usize = 10;
@@ -40,6 +40,8 @@ const PATIENCE: Duration = Duration::from_secs(40);
 const STAGGER: Duration = Duration::from_millis(250);
 /// The rest after all clusters have formed.
 const SETTLE: Duration = Duration::from_secs(2);
+/// The least rest before a host is lost.
+const REST: Duration = Duration::from_millis(500);
 
 /// A system with its settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, clap::ValueEnum, strum::Display)]
@@ -63,6 +65,16 @@ enum Detector {
 impl Detector {
     fn peer(self) -> Option<Peer> {
         Peer::ALL.into_iter().find(|peer| peer.name() == self.to_string())
+    }
+
+    /// The heartbeat interval, if it is GMS.
+    const fn gms_interval(self) -> Option<Duration> {
+        match self {
+            Self::Lan | Self::Quic => Some(Duration::from_secs(1)),
+            Self::Local => Some(Duration::from_millis(200)),
+            Self::Fast => Some(Duration::from_millis(20)),
+            Self::Chitchat | Self::Foca | Self::Memberlist | Self::Serf => None,
+        }
     }
 
     fn start(self, gms: Option<PathBuf>, tools: &Tools, interrupt: &Interrupt) -> Result<Members, Failure> {
@@ -155,8 +167,8 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
 
     let (mut trials, mut gray_trials) = (Vec::new(), Vec::new());
     for &condition in conditions {
-        let outcomes = bench.run(&condition.to_string(), |system, cluster, time, chance| {
-            let measured = measure(cluster, condition, time, chance)?;
+        let outcomes = bench.run(&condition.to_string(), |system, cluster, time, turn| {
+            let measured = measure(cluster, system, condition, time, turn)?;
             if system.peer().is_none() && measured.removals + measured.stopped_jobs > 0 {
                 cluster.hosts.folder.keep();
                 tell(&format!("{system} made mistakes: see {}", cluster.hosts.folder.path().display()));
@@ -168,8 +180,8 @@ pub(crate) fn command(args: &AccuracyArgs) -> Result<(), Failure> {
         write_json(&args.out, "accuracy.json", &trials)?;
     }
     for &ailment in ailments {
-        let outcomes = bench.run(&format!("a host {ailment}"), |system, cluster, time, chance| {
-            gray::measure(cluster, system, ailment, time, chance)
+        let outcomes = bench.run(&format!("a host {ailment}"), |system, cluster, time, turn| {
+            gray::measure(cluster, system, ailment, time, turn)
         })?;
         gray_trials.extend(outcomes.into_iter().map(|(system, outcome)| gray::Trial {
             system,
@@ -206,6 +218,20 @@ struct Bench<'a> {
     interrupt: Interrupt,
 }
 
+/// Which of a system's clusters this is. Together, their faults cover the heartbeat interval evenly.
+#[derive(Clone, Copy)]
+struct Turn {
+    cluster: usize,
+    clusters: usize,
+}
+
+impl Turn {
+    /// The phase of one of this cluster's `faults`.
+    fn phase(self, fault: usize, faults: usize) -> f64 {
+        phase::of(fault * self.clusters + self.cluster, faults * self.clusters)
+    }
+}
+
 /// The result of each cluster, with its system.
 type Outcomes<T> = Vec<(Detector, Result<T, String>)>;
 
@@ -214,7 +240,7 @@ impl Bench<'_> {
     fn run<T: Send>(
         &self,
         title: &str,
-        measure: impl Fn(Detector, &mut Members, Duration, &mut Rng) -> Result<T, Failure> + Sync,
+        measure: impl Fn(Detector, &mut Members, Duration, Turn) -> Result<T, Failure> + Sync,
     ) -> Result<Outcomes<T>, Failure> {
         let all = self.systems.iter().flat_map(|it| vec![*it; self.copies(*it).into()]);
         // `fast` sends 50 times as many heartbeats, at real-time priority. It would starve the others.
@@ -224,6 +250,7 @@ impl Bench<'_> {
         let mut results = Vec::new();
         for (clusters, time) in batches.filter(|(clusters, _)| !clusters.is_empty()) {
             tell(&format!("{title}: {} clusters", clusters.len()));
+            let done = results.len();
             let outcomes = side_by_side(
                 &Vec::from_iter((0_u32..).zip(clusters)),
                 &mut Rng::with_seed(now()),
@@ -231,7 +258,12 @@ impl Bench<'_> {
                     std::thread::sleep(STAGGER * *index);
                     system.start(self.gms.clone(), &self.tools, &self.interrupt)
                 },
-                |(_, system), cluster, chance| measure(**system, cluster, time, chance),
+                |(index, system), cluster, _| {
+                    // A system's clusters follow each other, so each gets another remainder.
+                    let clusters = usize::from(self.copies(**system));
+                    let turn = Turn { cluster: (done + *index as usize) % clusters, clusters };
+                    measure(**system, cluster, time, turn)
+                },
             );
             self.interrupt.check()?;
             for (&system, outcome) in clusters.iter().zip(outcomes) {
@@ -253,9 +285,10 @@ impl Bench<'_> {
 
 fn measure(
     cluster: &mut Members,
+    system: Detector,
     condition: Condition,
     time: Duration,
-    chance: &mut Rng,
+    turn: Turn,
 ) -> Result<Measured, Failure> {
     let mut switch = cluster.hosts.net.lab()?.switch()?;
     cluster.watch(SETTLE)?;
@@ -272,11 +305,12 @@ fn measure(
         detections: Vec::new(),
         busy_percent: ticks.percent_since(|ticks| ticks.busy),
     };
-    for victim in VICTIMS {
+    for (fault, victim) in VICTIMS.into_iter().enumerate() {
         let is_listed = |cluster: &Members| healthy.iter().all(|observer| cluster.lists(*observer, victim));
         injector.run(cluster, PATIENCE, is_listed)?;
-        // All systems probe periodically, so a fixed moment would bias the result.
-        injector.run(cluster, Duration::from_millis(chance.u64(500..1500)), |_| false)?;
+        injector.run(cluster, REST, |_| false)?;
+        let delay = phase::delay(cluster, victim, system.gms_interval(), turn.phase(fault, VICTIMS.len()));
+        injector.run(cluster, delay, |_| false)?;
         // A member that was removed by mistake would seem to be detected at once.
         if !is_listed(cluster) {
             continue;

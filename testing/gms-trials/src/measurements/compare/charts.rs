@@ -4,7 +4,7 @@
 //! shows the trade between idle traffic and detection time. In its labels, T is GMS's member
 //! timeout.
 
-use super::markdown::{COSTS, Point, points};
+use super::markdown::{COSTS, Point, cost_name, points};
 use super::report::{Report, Settings};
 use super::scenario::Scenario;
 use crate::harness::chart::{self, Dot, Entry, Panel};
@@ -66,7 +66,7 @@ fn costs(report: &Report, members: usize) -> Option<String> {
         costs.sort_by(|a, b| a.0.total_cmp(&b.0));
         let most = costs.last()?.0.max(f64::MIN_POSITIVE);
         let entry = |(cost, system): (f64, System)| Entry {
-            name: system.name(),
+            name: cost_name(&system),
             // The panels have different units, so each bar is a share of its panel's longest.
             seconds: [cost / most; 3],
             label: two_digits(cost) + plaintext_mark(report, members, Scenario::Idle, &system),

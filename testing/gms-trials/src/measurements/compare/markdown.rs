@@ -169,11 +169,19 @@ fn by_scenario(
     section(title, &heads, rows.collect(), &encryption_note(report, &report.systems(members, scenarios)))
 }
 
+/// A system's name beside its cost, which differs between the library and the program.
+pub(super) fn cost_name(system: &System) -> String {
+    match system {
+        System::Gms(tuning) => tuning.label("gms library"),
+        _ => system.name(),
+    }
+}
+
 fn costs(report: &Report, members: usize) -> String {
     let rows = report.systems(members, &[Scenario::Idle]).into_iter().map(|system| {
         let cell = report.cell(members, Scenario::Idle, &system);
         let costs = COSTS.map(|(_, of)| cell.cost(of).map_or_else(|| DASH.into(), two_digits));
-        [&[cell.marked(system.name())][..], &costs].concat()
+        [&[cell.marked(cost_name(&system))][..], &costs].concat()
     });
     let head = [&["system"][..], &COSTS.map(|(name, ..)| name)].concat();
     let note = encryption_note(report, &report.systems(members, &[Scenario::Idle]));

@@ -9,6 +9,7 @@
 //! A *place* is a member's index. In GMS, the *coordinator* is the leader of the voters.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -17,7 +18,7 @@ use super::outcome::{Idle, Noticed, Outcome, Watched};
 use super::scenario::Scenario;
 use super::systems;
 use crate::harness::{
-    Burden, Failure, Interrupt, Line, Members, Peer, System, Tools, Used, now, seeds_among,
+    Burden, Failure, Interrupt, Line, Members, Peer, System, Tools, Used, now, phase, seeds_among,
 };
 
 /// The parameters that all runs share.
@@ -49,7 +50,7 @@ impl Manner {
     pub(super) fn settle_of(&self, scenario: Scenario, system: &System) -> Duration {
         match system {
             System::Peer(Peer::Chitchat) => self.settle_chitchat,
-            System::Gms(_) if scenario == Scenario::Crash => self.settle_kill,
+            System::Gms(_) if scenario.is_plain_kill() => self.settle_kill,
             _ => self.settle,
         }
     }
@@ -68,14 +69,18 @@ const FAULT_MAX: Duration = Duration::from_millis(500);
 /// How long a GMS member may hang before its watchdog kills it, in the scenario `hang-killed`.
 const HANG_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Starts a cluster, and waits until it has formed.
+/// Starts a cluster, and waits until it has formed. `gms` is the build for `gms run`.
 pub(super) fn set_up(
     scenario: Scenario,
     system: &System,
     manner: &Manner,
+    gms: Option<PathBuf>,
     tools: &Tools,
     interrupt: &Interrupt,
 ) -> Result<Members, Failure> {
+    if let System::Program(tuning) = system {
+        return systems::start_program(gms, *tuning, manner.members, manner.in_lab, interrupt);
+    }
     let burden = Burden {
         ballast: if scenario.is_heavy() { usize::from(manner.ballast) << 30 } else { 0 },
         hang_timeout: (scenario == Scenario::HangKilled).then_some(HANG_TIMEOUT),
@@ -85,38 +90,51 @@ pub(super) fn set_up(
 
 /// Runs `scenario` on a cluster, and returns the measurements.
 ///
-/// The fault comes after a random delay. All systems probe periodically, so a fixed moment would
-/// bias the result.
+/// The fault comes at this `phase` of the victim's heartbeat interval.
 pub(super) fn inflict(
     scenario: Scenario,
+    system: &System,
     cluster: &mut Members,
     manner: &Manner,
+    phase: f64,
     chance: &mut fastrand::Rng,
 ) -> Result<Outcome, Failure> {
     if !cluster.victims.is_empty() {
         cluster.watch(BETWEEN_FAULTS)?;
     }
-    cluster.watch(Duration::from_millis(chance.u64(0..1000)))?;
+    let mut hit = |cluster: &mut Members, scenario| {
+        let victims = victims(cluster, scenario, manner, chance);
+        fault(cluster, scenario, system, &victims, phase)
+    };
+    if !scenario.has_victims() {
+        // A span that begins with a round of heartbeats could count one round too many.
+        cluster.watch(phase::delay(cluster, 0, system.gms_interval(), phase))?;
+    }
     match scenario {
         Scenario::Idle => idle(cluster, manner).map(Outcome::Idle),
         Scenario::LossAll | Scenario::LossOne => loss(cluster, scenario, manner).map(Outcome::Watched),
         Scenario::Curve => {
             let idle = idle(cluster, manner)?;
-            cluster.watch(Duration::from_millis(chance.u64(0..1000)))?;
-            let victims = victims(cluster, Scenario::HostLoss, manner, chance);
-            Ok(Outcome::Curve { idle, noticed: fault(cluster, Scenario::HostLoss, &victims)? })
+            Ok(Outcome::Curve { idle, noticed: hit(cluster, Scenario::HostLoss)? })
         }
-        _ => fault(cluster, scenario, &victims(cluster, scenario, manner, chance)).map(Outcome::Noticed),
+        _ => hit(cluster, scenario).map(Outcome::Noticed),
     }
 }
 
 /// Injects the fault into `victims`, and waits until every survivor has dropped them.
-fn fault(cluster: &mut Members, scenario: Scenario, victims: &[usize]) -> Result<Noticed, Failure> {
+fn fault(
+    cluster: &mut Members,
+    scenario: Scenario,
+    system: &System,
+    victims: &[usize],
+    phase: f64,
+) -> Result<Noticed, Failure> {
     cluster.victims.extend(victims);
     let survivors = cluster.survivors();
     let gone: BTreeSet<_> = victims.iter().map(|place| cluster.address(*place)).collect();
     // The switch is ready beforehand. Starting a program for the fault would count as detection time.
     let mut switch = if scenario.needs_lab() { Some(cluster.hosts.net.lab()?.switch()?) } else { None };
+    cluster.watch(phase::delay(cluster, victims[0], system.gms_interval(), phase))?;
     let begun = now();
     match (&mut switch, scenario) {
         (Some(switch), _) => victims.iter().try_for_each(|place| switch.disconnect(place + 1))?,
@@ -170,7 +188,8 @@ fn coordinator(cluster: &Members) -> usize {
 
 /// Chooses the victims of a scenario. A majority of the voters always survives.
 fn victims(cluster: &Members, scenario: Scenario, manner: &Manner, chance: &mut fastrand::Rng) -> Vec<usize> {
-    let (last, in_charge) = (newest_list(cluster), coordinator(cluster));
+    let last = newest_list(cluster);
+    let in_charge = coordinator(cluster);
     // Choose neighbours, the harder case when members watch each other in a ring. Use the view's
     // order if there is one, and the order of joining otherwise.
     let order: Vec<usize> = match last {

@@ -26,7 +26,7 @@ mod systems;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::harness::args::duration;
+use crate::harness::args::{duration, program};
 use crate::harness::{
     Carrier, Failure, Interrupt, Peer, Tools, create_out, drivers, myself, print, raise_descriptors, tell,
     write_file, write_json,
@@ -57,6 +57,9 @@ pub(crate) struct CompareArgs {
     /// the first
     #[arg(long, value_delimiter = ',', value_enum, default_values = ["udp", "quic"])]
     pub(crate) transports: Vec<Carrier>,
+    /// A build of gms, whose gms run the scenario idle measures beside the library
+    #[arg(long, value_name = "PATH", value_parser = program)]
+    pub(crate) gms: Option<PathBuf>,
     /// Scenarios, separated by commas. Default: all
     #[arg(long, value_delimiter = ',', value_enum)]
     pub(crate) scenarios: Option<Vec<Scenario>>,

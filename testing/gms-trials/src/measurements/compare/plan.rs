@@ -10,6 +10,7 @@
 //! the member timeout: how long a member may be silent.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use super::CompareArgs;
 use super::measure::{self, Manner};
 use super::scenario::Scenario;
 use crate::harness::args::check_timeout;
-use crate::harness::{Carrier, Failure, Peer, System, Tuning, free_memory_gib, lab_obstacle};
+use crate::harness::{Carrier, Failure, Peer, System, Tuning, free_memory_gib, lab_obstacle, phase};
 
 /// The curve's values of T in seconds, with the default heartbeat interval and recipients.
 const CURVE: [f64; 5] = [1.0, 2.0, 3.0, 5.0, 8.0];
@@ -69,6 +70,8 @@ pub(super) struct Plan {
     pub(super) peers: Vec<Peer>,
     /// The transports of GMS. Never empty.
     pub(super) carriers: Vec<Carrier>,
+    /// The build whose `gms run` idles beside the library.
+    pub(super) gms: Option<PathBuf>,
     /// Scenarios in the order in which they are run.
     pub(super) scenarios: Vec<Scenario>,
     /// Repetitions.
@@ -79,7 +82,7 @@ pub(super) struct Plan {
     pub(super) manner: Manner,
     /// The member timeout of GMS.
     pub(super) member_timeout: Duration,
-    /// The random seed for the timing of faults and the choice of members to fail.
+    /// The random seed for the choice of members to fail.
     pub(super) seed: u64,
     /// What is left out and why, and how the clusters share the machine.
     pub(super) notes: Vec<String>,
@@ -132,6 +135,7 @@ impl Plan {
         let mut plan = Self {
             peers,
             carriers: args.transports.clone(),
+            gms: args.gms.clone(),
             scenarios,
             repeats: if args.quick { 1 } else { args.repeats.into() },
             lost_hosts: if args.quick { 1 } else { args.lost_hosts.unwrap_or(args.repeats).into() },
@@ -155,7 +159,8 @@ impl Plan {
                     .push(format!("chitchat has not settled: it detects failures sooner after {rest} s"));
             }
         }
-        if self.scenarios.contains(&Scenario::Crash) && self.manner.settle_kill < self.manner.settle {
+        let has_kills = self.scenarios.iter().any(|scenario| scenario.is_plain_kill());
+        if has_kills && self.manner.settle_kill < self.manner.settle {
             self.notes.push(format!("before a kill, GMS rests for only {} s", SETTLE_KILL.as_secs()));
         }
         let groups = Vec::from_iter(self.scenarios.iter().flat_map(|scenario| self.groups(*scenario)));
@@ -180,7 +185,16 @@ impl Plan {
         }
         // Serf can't be made to allocate extra memory.
         let peers = self.peers.iter().copied().filter(|peer| !scenario.is_heavy() || *peer != Peer::Serf);
-        distinct(tunings.into_iter().map(System::Gms).chain(peers.map(System::Peer)))
+        let mut systems = Vec::from_iter(tunings.iter().copied().map(System::Gms));
+        if scenario == Scenario::Idle && self.gms.is_some() {
+            systems.extend(tunings.into_iter().map(System::Program));
+        }
+        distinct(systems.into_iter().chain(peers.map(System::Peer)))
+    }
+
+    /// Where in the heartbeat interval a repetition has its fault. Repetitions count from 1.
+    pub(super) fn phase(&self, scenario: Scenario, repeat: usize) -> f64 {
+        phase::of(repeat - 1, self.repeats_of(scenario))
     }
 
     fn repeats_of(&self, scenario: Scenario) -> usize {
@@ -382,5 +396,22 @@ mod tests {
         plan.lost_hosts = 30;
         let Schedule { resting, meanwhile, .. } = plan.schedule();
         assert!(resting.is_empty() && meanwhile.is_empty(), "350 members are too many to rest");
+    }
+
+    #[test]
+    fn repetitions_cover_the_heartbeat_interval_evenly() {
+        let plan = plan("--repeats 2 --lost-hosts 4");
+        assert_eq!([1, 2].map(|repeat| plan.phase(Scenario::Crash, repeat)), [0.25, 0.75]);
+        assert_eq!([1, 4].map(|repeat| plan.phase(Scenario::HostLoss, repeat)), [0.125, 0.875]);
+    }
+
+    #[test]
+    fn a_named_program_idles_beside_the_library() {
+        let names = |flags, scenario| Vec::from_iter(plan(flags).systems(scenario).iter().map(System::name));
+        assert_eq!(
+            names("--gms /bin/sh", Scenario::Idle)[..4],
+            ["gms", "gms (QUIC)", "gms run", "gms run (QUIC)"]
+        );
+        assert_eq!(names("--gms /bin/sh", Scenario::Crash), names("", Scenario::Idle));
     }
 }

@@ -18,7 +18,7 @@ use super::systems::{self, Format};
 use crate::harness::args::program;
 use crate::harness::{
     Burden, Carrier, Failure, Hosts, Interrupt, Machine, Members, Peer, Spread, System, Tools, create_out,
-    myself, name, now, print, raise_descriptors, table, tell, two_digits, write_json,
+    myself, name, now, phase, print, raise_descriptors, table, tell, two_digits, write_json,
 };
 
 /// The index of the host that runs the script. Neither it nor a victim votes: they are the last two.
@@ -27,6 +27,7 @@ const FOLLOWER: usize = 5;
 const SCRIPT: &str = r#"echo "$(date +%s%N) $(tr -d "\n")" >>reactions"#;
 /// The least rest before a fault.
 const REST: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// `gms-bench reaction`
@@ -61,10 +62,10 @@ pub(crate) fn command(args: &ReactionArgs) -> Result<(), Failure> {
     let (mut samples, mut chance) = ([Vec::new(), Vec::new()], Rng::with_seed(now()));
     for repeat in 1..=args.repeats {
         tell(&format!("repetition {repeat} of {}", args.repeats));
-        let pair =
-            side_by_side(&[Format::Events, Format::Serf], &mut chance, start, |format, cluster, chance| {
-                measure(size, format, cluster, chance)
-            });
+        let phase = phase::of(usize::from(repeat - 1), args.repeats.into());
+        let pair = side_by_side(&[Format::Events, Format::Serf], &mut chance, start, |format, cluster, _| {
+            measure(size, format, cluster, phase)
+        });
         for (samples, sample) in samples.iter_mut().zip(pair) {
             samples.push(sample?);
         }
@@ -106,12 +107,7 @@ pub(super) fn serf_words(hosts: &Hosts, place: usize) -> Result<Vec<OsString>, F
 }
 
 /// Returns the seconds until the script starts after a kill, and after a lost host.
-fn measure(
-    size: usize,
-    format: &Format,
-    cluster: &mut Members,
-    chance: &mut Rng,
-) -> Result<[f64; 2], Failure> {
+fn measure(size: usize, format: &Format, cluster: &mut Members, phase: f64) -> Result<[f64; 2], Failure> {
     let is_serf = *format == Format::Serf;
     let (killed, lost) = (size - 1, size - 2);
     // Release 0.1.6 has only the older filter.
@@ -124,8 +120,9 @@ fn measure(
         |it: &Members| [killed, lost].iter().all(|one| it.hosts.text_of("reactions").contains(&name(*one)));
     cluster.until("the script hears of the victims", PATIENCE, has_heard)?;
     let mut time_fault = |victim: usize| -> Result<f64, Failure> {
-        // Both systems probe once a second, so a fixed moment would bias the result.
-        cluster.watch(REST + Duration::from_millis(chance.u64(..1000)))?;
+        cluster.watch(REST)?;
+        let gms_interval = (!is_serf).then_some(HEARTBEAT_INTERVAL);
+        cluster.watch(phase::delay(cluster, victim, gms_interval, phase))?;
         // In JSON, a quiet member's name also occurs in the fields of its neighbours.
         let entry = if is_serf { name(victim) } else { format!(r#""name":"{}""#, name(victim)) };
         let begun = clock::wall();

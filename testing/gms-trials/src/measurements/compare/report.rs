@@ -32,8 +32,8 @@ pub(super) struct Settings {
     pub(super) ballast: u16,
     /// Whether each member had a network namespace of its own.
     pub(super) namespaces: bool,
-    /// How long new clusters ran undisturbed, in milliseconds. Each run added up to a second at
-    /// random.
+    /// How long new clusters ran undisturbed, in milliseconds. Each run added up to a heartbeat
+    /// interval.
     pub(super) settle_ms: u64,
     /// How long idle clusters were measured, in milliseconds.
     pub(super) idle_for_ms: u64,
@@ -41,7 +41,7 @@ pub(super) struct Settings {
     pub(super) loss_percent: u8,
     /// How long the packet loss lasted, in milliseconds.
     pub(super) loss_for_ms: u64,
-    /// The random seed for the timing of faults and the choice of members to fail.
+    /// The random seed for the choice of members to fail.
     pub(super) seed: u64,
 }
 
@@ -121,13 +121,14 @@ impl Report {
         let runs = self.runs.iter().filter(|run| run.members == members && scenarios.contains(&run.scenario));
         let mut systems = distinct(runs.map(|run| run.system.clone()));
         systems.sort_by_key(|system| match system {
-            System::Gms(tuning) => {
+            System::Gms(tuning) | System::Program(tuning) => {
                 let default = Tuning::at(Duration::from_millis(self.settings.member_timeout_ms));
                 let differs = *tuning != default.over(tuning.carrier);
                 let set = (differs, tuning.recipients, tuning.member_timeout_ms);
-                (None, tuning.carrier, set)
+                let is_program = matches!(system, System::Program(_));
+                (None, is_program, tuning.carrier, set)
             }
-            System::Peer(peer) => (Some(peer.name()), Carrier::default(), (false, None, 0)),
+            System::Peer(peer) => (Some(peer.name()), false, Carrier::default(), (false, None, 0)),
         });
         systems
     }

@@ -89,8 +89,14 @@ impl Runner<'_> {
             |(index, series)| {
                 thread::sleep(STAGGER.mul_f64((index * manner.members) as f64));
                 self.interrupt.check()?;
-                let cluster =
-                    measure::set_up(series.scenario, &series.system, manner, self.tools, self.interrupt);
+                let cluster = measure::set_up(
+                    series.scenario,
+                    &series.system,
+                    manner,
+                    self.plan.gms.clone(),
+                    self.tools,
+                    self.interrupt,
+                );
                 formed_at.fetch_max(now(), Ordering::Relaxed);
                 cluster
             },
@@ -100,7 +106,10 @@ impl Runner<'_> {
                 let settle = group.iter().map(|it| manner.settle_of(it.scenario, &it.system)).max();
                 let rested = Duration::from_nanos(now().saturating_sub(formed_at.load(Ordering::Relaxed)));
                 cluster.watch(settle.unwrap_or_default().saturating_sub(rested).max(least))?;
-                let inflict = |_| measure::inflict(series.scenario, cluster, manner, chance);
+                let inflict = |repeat| {
+                    let phase = self.plan.phase(series.scenario, repeat);
+                    measure::inflict(series.scenario, &series.system, cluster, manner, phase, chance)
+                };
                 Ok(series.repeats.clone().map(inflict).collect())
             },
         )

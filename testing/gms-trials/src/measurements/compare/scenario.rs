@@ -65,6 +65,11 @@ impl Scenario {
             || self.is_heavy()
     }
 
+    /// Whether it kills one ordinary process.
+    pub(super) const fn is_plain_kill(self) -> bool {
+        matches!(self, Self::Crash | Self::CrashCoordinator)
+    }
+
     /// Whether the victim holds much memory.
     pub const fn is_heavy(self) -> bool {
         matches!(self, Self::CrashHeavy | Self::CrashDump)

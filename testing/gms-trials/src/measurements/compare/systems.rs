@@ -10,8 +10,8 @@ use super::event_log::EventLog;
 use super::serf_log::SerfLog;
 use crate::harness::member::News;
 use crate::harness::{
-    Burden, Carrier, Failure, Hosts, Interrupt, Line, Members, Peer, Reader, Setup, System, Tools, name,
-    read_news, secure_flags, seeds_among, write_credentials,
+    Burden, Carrier, Failure, Hosts, Interrupt, Line, Members, Peer, Reader, Setup, System, Tools, Tuning,
+    name, read_news, secure_flags, seeds_among, write_credentials,
 };
 
 /// What the members of a cluster print.
@@ -102,9 +102,35 @@ pub(super) fn start_gms(
     interrupt: &Interrupt,
     arguments: impl Fn(usize, &str) -> String,
 ) -> Result<Members, Failure> {
+    launch_gms(lab(gms, size, interrupt)?, carrier, arguments)
+}
+
+/// Starts `size` members of `gms run`, and waits until each of them sees all.
+pub(super) fn start_program(
+    gms: Option<PathBuf>,
+    tuning: Tuning,
+    size: usize,
+    in_lab: bool,
+    interrupt: &Interrupt,
+) -> Result<Members, Failure> {
+    let setup = Setup { in_lab, ..Setup::on_loopback(gms, size, Duration::ZERO)? };
+    let hosts = Hosts::new(setup, interrupt.clone())?;
+    write_credentials(hosts.folder.path())?;
+    launch_gms(hosts, tuning.carrier, |_, common| {
+        format!("run {common} --http=127.0.0.1:0 --member-timeout={}ms", tuning.member_timeout_ms)
+    })
+}
+
+fn launch_gms(
+    hosts: Hosts,
+    carrier: Carrier,
+    arguments: impl Fn(usize, &str) -> String,
+) -> Result<Members, Failure> {
+    let size = hosts.setup.hosts;
     let seeds = seeds_among(size);
-    Members::launch(lab(gms, size, interrupt)?, size, seeds, Format::Events.readers(), |hosts, place| {
-        let (flags, security) = (hosts.member_flags(place, seeds).join(" "), secure_flags(carrier));
+    Members::launch(hosts, size, seeds, Format::Events.readers(), |hosts, place| {
+        let flags = hosts.member_flags(place, seeds).join(" ");
+        let security = secure_flags(carrier);
         let common = format!("{flags} {security} --json --no-evidence --with-quiet");
         // `gms lead` prints its events to standard error.
         let line = format!("exec ./gms {} 2>&1", arguments(place, &common));

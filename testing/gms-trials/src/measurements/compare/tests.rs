@@ -116,8 +116,8 @@ All traffic was encrypted.
 
 | system | CPU ms/s | packets/s | bytes/s | RSS MiB |
 | --- | --- | --- | --- | --- |
-| gms | 0.50 | 9.0 | 710 | 5.6 |
-| gms (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 |
+| gms library | 0.50 | 9.0 | 710 | 5.6 |
+| gms library (T 3.33 s, interval 1.665 s, recipients 1) | 0.40 | 9.0 | 310 | 5.6 |
 | foca | 0.58 | 9.0 | 160 | 5.6 |
 | serf | 1.9 | 9.0 | 310 | 5.6 |
 
@@ -149,7 +149,7 @@ fn charts_show_every_scenario_that_was_run() {
     let charts = charts::draw(&report());
     let names: Vec<&str> = charts.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["at-a-glance-10.svg", "time-to-notice-10.svg", "idle-cost-10.svg"]);
-    for label in [">bytes/s<", ">710<", ">160, not encrypted<"] {
+    for label in [">gms library<", ">bytes/s<", ">710<", ">160, not encrypted<"] {
         assert!(charts[2].1.contains(label), "{label}");
     }
     for (name, svg) in &charts[..2] {

@@ -4,6 +4,7 @@
 //! from one commit. They run in the order of their worth, so a run that is cut short loses the
 //! least. The other parts run only if `--only` names them.
 
+use gms_bench::measurements::summary::THROUGHPUT_CHART;
 use gms_lab::Lab;
 
 /// One measurement, which gets a section of a page.
@@ -41,6 +42,7 @@ pub(super) const OMITTED: &[&str] = &[
     // These follow from the tables.
     "## Where others do better",
     "- crash, ",
+    "- crash-coordinator, ",
     "- host-loss, ",
     "| members | system | a kill /",
     "serf / GMS",
@@ -70,13 +72,13 @@ pub(super) const PUBLISHED: &[Part] = &[
         command: CARGO_BENCH,
         full: "",
         quick: "",
-        chart: None,
+        chart: Some(THROUGHPUT_CHART),
         omitted: &[],
     },
     Part {
         name: "detection",
         page: "speed",
-        command: "compare --strict --scenarios crash,host-loss",
+        command: "compare --strict --scenarios crash,crash-coordinator,host-loss",
         full: "--repeats 5 --lost-hosts 20",
         quick: QUICK_COMPARE,
         chart: Some("time-to-notice"),
@@ -240,7 +242,13 @@ impl Part {
 
     /// Whether the part accepts `--gms`. The others measure the library.
     pub(super) fn takes_gms(&self) -> bool {
-        !self.runs("limits") && !self.runs("compare") && !self.runs(CARGO_BENCH)
+        let runs_library = self.runs("limits") || self.runs("compare") || self.runs(CARGO_BENCH);
+        !runs_library || self.needs_gms_named()
+    }
+
+    /// Whether its command leaves the program out unless `--gms` names one.
+    pub(super) fn needs_gms_named(&self) -> bool {
+        self.name == "cost"
     }
 
     pub(super) fn takes_baseline(&self) -> bool {

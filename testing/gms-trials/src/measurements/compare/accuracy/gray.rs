@@ -7,12 +7,11 @@
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use fastrand::Rng;
 use gms_lab::{Filter, Packets};
 use serde::Serialize;
 
-use super::{Detector, MEMBERS, PATIENCE, SETTLE};
-use crate::harness::{DASH, Failure, Members, Spread, name, nanos, now, table, time};
+use super::{Detector, MEMBERS, PATIENCE, SETTLE, Turn};
+use crate::harness::{DASH, Failure, Members, Spread, name, nanos, now, phase, table, time};
 
 /// The places of the member whose list counts, and of the gray host. Neither votes, or runs a job.
 const FOLLOWER: usize = 5;
@@ -80,7 +79,7 @@ pub(super) fn measure(
     system: Detector,
     ailment: Ailment,
     time: Duration,
-    chance: &mut Rng,
+    turn: Turn,
 ) -> Result<Vec<Spell>, Failure> {
     let is_gms = system.peer().is_none();
     let line = format!("./gms members --watch --serving -- sh -c 'cat >{LIST}.new && mv {LIST}.new {LIST}'");
@@ -93,9 +92,11 @@ pub(super) fn measure(
     cluster.until("the follower lists the host", PATIENCE, is_listed)?;
     cluster.watch(SETTLE)?;
     let end = now() + nanos(time);
+    let periods = nanos(time).div_ceil(nanos(DEAF + HEARING)).max(1);
+    let planned = if ailment == Ailment::Deaf { periods as usize } else { 1 };
     loop {
-        // All systems probe periodically, so a fixed moment would bias the result.
-        cluster.watch(Duration::from_millis(chance.u64(..1000)))?;
+        let phase = turn.phase(spells.len(), planned);
+        cluster.watch(phase::delay(cluster, GRAY, system.gms_interval(), phase))?;
         cluster.hosts.net.lab()?.set_filters(&ailment.filters())?;
         let lasts = if ailment == Ailment::Deaf { DEAF } else { time };
         spells.push(watch(cluster, lasts, is_listed)?);
