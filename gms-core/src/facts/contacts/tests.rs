@@ -248,3 +248,28 @@ fn an_ack_read_late_shows_no_loss() {
         assert_eq!(contacts.at(1).link().loss_out(), loss);
     }
 }
+
+/// A member that lags behind many views needs an old ack for its lease, and the next ones as it catches up.
+#[test]
+fn acks_of_later_views_evict_none_that_the_lease_needs() {
+    let mut contacts = contacts();
+    // View 2 is installed.
+    for view in [1, 3, 4, 5, 6, 7, 8] {
+        let number = contacts.at_mut(1).next_number(at(view));
+        let echo = Some(Echo { number, age_us: 0 });
+        contacts.hear(&Head { view: ViewId(view), echo, ..head(1, view) }, at(view));
+    }
+    let is_kept = |view: &u64| contacts.at(1).acked(|shown| shown.view == ViewId(*view)).is_some();
+    assert_eq!(Vec::from_iter((1..=8).filter(is_kept)), [1, 3, 4, 5, 8]);
+}
+
+#[test]
+fn heartbeats_in_one_direction_are_not_mutual() {
+    let mut contacts = contacts();
+    let record = contacts.at_mut(1);
+    for (sends, receives, is_mutual) in [(true, false, false), (false, true, false), (true, true, true)] {
+        record.expect(sends, at(0));
+        record.set_recipient(receives, at(0));
+        assert_eq!(record.is_mutual(), is_mutual, "it sends: {sends}, and receives: {receives}");
+    }
+}

@@ -524,3 +524,14 @@ fn a_cleared_member_is_not_checked_beside_another() {
     test.hears_accusation(1, 1, &[2], Flags::default());
     assert_eq!(test.lines_with("checked"), ["1500 ! m2 checked: silent"]);
 }
+
+#[test]
+//= docs/protocol.md#fd-19
+fn a_probe_after_a_reset_gets_the_time_left_or_one_step() {
+    for (reset_after_ms, allowed_us) in [(50, 200_000), (240, 62_500)] {
+        let mut test = checking().after(reset_after_ms, &[1, 2, 4]);
+        test.probe_brings(ProbeOutcome::Reset);
+        let deadline = test.newest(pick!(Action::Output(Output::StartProbe { deadline, .. }) => *deadline));
+        assert_eq!(deadline, Duration::from_micros(allowed_us));
+    }
+}

@@ -306,3 +306,28 @@ fn overload_keeps_quiet_peers_to_the_polls() {
     m9.run(2_600, &alive);
     assert_eq!(m9.run(3_200, &alive).matches("ask m39").count(), 1);
 }
+
+#[test]
+//= docs/protocol.md#fd-38
+fn no_list_goes_to_a_member_that_is_silent_or_just_back() {
+    let mut m0 = Observer::new(sparse_view());
+    let while_silent = m0.run(999, &Vec::from_iter(2..39));
+    assert!(!while_silent.contains("Quiet"), "{while_silent}");
+    // Only m1 returns. It would be warned of m39, which may be on its own side of a healing cut.
+    let alive = Vec::from_iter(1..39);
+    let just_back = m0.run(1_200, &alive);
+    assert!(!just_back.contains("Quiet"), "{just_back}");
+    let later = m0.run(2_000, &alive);
+    assert!(later.contains("Quiet"), "{later}");
+}
+
+#[test]
+fn a_pending_list_delays_no_warning() {
+    let mut m0 = Observer::new(sparse_view());
+    m0.run(600, &Vec::from_iter(1..39));
+    let alive = Vec::from_iter(1..38);
+    m0.run(850, &alive);
+    // The list with m39 is due again at 980.
+    assert_eq!(m0.warning.poll_timeout(), Some(at(860)));
+    assert_eq!(m0.run(860, &alive), "860 ask m38");
+}
