@@ -290,7 +290,7 @@ sweeps() {
     test_step 5m "sweeps: unit tests" gms-core/gms_core PROPTEST_CASES=1000 GMS_CRONTAB_SEEDS=40 -- \
         agreement_props random_edits
     compile --profile sweep -p gms-core --features planted --test fuzz_corpus
-    test_step 5m "sweeps: mutated inputs" gms-core/fuzz_corpus GMS_SWEEP=full -- mutated_
+    test_step 5m "sweeps: mutated inputs" gms-core/fuzz_corpus GMS_SWEEP=full -- --include-ignored mutated_
     sim_step "sweeps: simulations" --skip={planted,quiet}::
 }
 

@@ -116,6 +116,7 @@ fn mutated_lives_of_a_node_pass() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn mutated_lives_of_replicas_pass() {
     mutate("replicas", fuzz::replicas, MUTATED_LIVES);
 }
@@ -162,6 +163,7 @@ fn mutated(corpus: &[(String, Vec<u8>)], rng: &mut fastrand::Rng) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_same_input_gives_the_same_outputs() {
     for (name, bytes) in corpus("node") {
         assert_eq!(fuzz::replay(&bytes), fuzz::replay(&bytes), "corpus/node/{name}");
@@ -169,6 +171,7 @@ fn the_same_input_gives_the_same_outputs() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_corpus_covers_every_kind_of_message() {
     let mut given = BTreeSet::new();
     for (_, bytes) in corpus("node") {

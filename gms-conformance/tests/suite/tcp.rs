@@ -59,6 +59,7 @@ fn the_suite_names_what_it_cannot_run() {
 }
 
 #[gms_lab::test]
+#[ignore = "slow, so .ci/run runs it"]
 async fn three_survive_a_kill_and_stop_together() {
     let seeds = [(); 3].map(|()| gms_lab::free_addr());
     let (mut example, all) = (Example::of("tcp"), seeds.join(","));

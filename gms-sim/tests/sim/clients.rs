@@ -37,6 +37,7 @@ fn takeover(fault: Fault) -> Duration {
 #[test]
 //= docs/protocol.md#cl-4
 //= docs/protocol.md#cl-5
+#[ignore = "slow, so .ci/run runs it"]
 fn only_the_clients_proved_death_saves_the_wait() {
     assert!(takeover(Fault::KillClients { host: 3, proof: true }) < Duration::from_millis(20));
     for fault in [
@@ -80,6 +81,7 @@ fn busy(mut faults: Vec<Step>) -> Scenario {
 #[test]
 //= docs/protocol.md#vw-1
 //= docs/protocol.md#vw-21
+#[ignore = "slow, so .ci/run runs it"]
 fn busy_locks_keep_no_lost_or_deaf_host_in() {
     let deaf = at(2, Fault::HostLoss { host: 2, inward: 1.0, outward: 0.0 });
     for (step, name) in sample([(at(3, Fault::Down { host: 4 }), "m4"), (deaf, "m2")]) {
@@ -89,6 +91,7 @@ fn busy_locks_keep_no_lost_or_deaf_host_in() {
 
 #[test]
 //= docs/protocol.md#st-3
+#[ignore = "slow, so .ci/run runs it"]
 fn busy_locks_end_no_distant_owners_turn() {
     // The other voters' acks show each new view long before m4 can get it.
     let link = delayed(millis(150));

@@ -59,6 +59,7 @@ fn a_slow_coordinator_stops_nothing() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_corrected_clock_counts_as_right_at_once() {
     let faults = vec![keeps(0, 3, Takes::Job), jump(3, 1, 9.0), jump(14, 1, -9.0), jump(15, 2, 9.0)];
     assert!(lag(&run(quick(4, 30, faults)).world) < seconds(6));
@@ -66,6 +67,7 @@ fn a_corrected_clock_counts_as_right_at_once() {
 
 #[test]
 //= docs/protocol.md#sc-13
+#[ignore = "slow, so .ci/run runs it"]
 fn a_host_with_a_wrong_clock_only_stands_in() {
     // The third client has the highest priority, and preempts.
     let mut faults: Vec<Step> = [1, 2, 3].map(|host| keeps(0, host, Takes::Job)).into();

@@ -28,6 +28,7 @@ fn assert_checked(outcome: &Outcome, invariants: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn every_invariant_counts_its_cases() {
     let mut faults = vec![
         at(1, Fault::Crash { host: 5 }),
@@ -84,6 +85,7 @@ fn a_deadline_after_the_end_is_reported() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn pardoned_failures_show_in_the_summary() {
     let pause = Fault::Suspend { host: 2, span: seconds(10), clock_stops: true };
     for (scenario, reason) in [

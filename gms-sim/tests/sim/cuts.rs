@@ -61,6 +61,7 @@ fn sweep(cases: Vec<Case>) {
 /// The owner is cut off from all other voters, so its lease ends and another member takes over.
 #[test]
 //= docs/protocol.md#ro-7
+#[ignore = "slow, so .ci/run runs it"]
 fn an_owner_that_reaches_no_seed_is_replaced() {
     for cluster in sample(Cluster::with_each_owner(4, 3).take(3)) {
         let others = (0..3).filter(|seed| *seed != cluster.owner);
@@ -95,6 +96,7 @@ fn a_blocked_role_avoids_a_member_that_needs_the_removed_seed() {
 /// messages for TCP (`run_without_notes`).
 #[test]
 //= docs/protocol.md#vw-25
+#[ignore = "slow, so .ci/run runs it"]
 fn an_owner_without_streams_keeps_its_role() {
     for cluster in sample(Cluster::with_each_owner(4, 3)) {
         let case = cluster.cut(Cut::streams_of(cluster.owner, cluster.members));
@@ -123,6 +125,7 @@ fn candidates_without_streams_delay_no_takeover() {
 /// Among three voters, tries every combination of cuts on one voter's two links.
 #[test]
 //= docs/protocol.md#st-8
+#[ignore = "slow, so .ci/run runs it"]
 fn three_seeds_bear_every_cut_at_one() {
     let mut cases = Vec::new();
     for cluster in Cluster::with_each_owner(3, 3) {
@@ -136,6 +139,7 @@ fn three_seeds_bear_every_cut_at_one() {
 
 /// Cuts one member from each subset of the others. `set` has a bit for each of them.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn one_member_is_cut_from_any_others() {
     let mut cases = Vec::new();
     for cluster in Cluster::with_each_owner(4, 3) {
@@ -151,6 +155,7 @@ fn one_member_is_cut_from_any_others() {
 
 /// These cases are too many to list, so they are drawn at random.
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn any_links_outside_a_majority_are_cut() {
     let clusters: Vec<_> = Cluster::with_each_owner(5, 3)
         .chain(Cluster::with_each_owner(6, 5))
@@ -177,6 +182,7 @@ fn draw(cluster: Cluster, rng: &mut Rng) -> Case {
 /// Random members restart while links are cut, so the voters may have to form a new cluster.
 #[test]
 //= docs/protocol.md#st-6
+#[ignore = "slow, so .ci/run runs it"]
 fn members_restart_under_any_cuts() {
     let sizes = [(3, 3), (5, 3), (4, 4), (6, 5)];
     let clusters: Vec<_> =
@@ -196,6 +202,7 @@ fn members_restart_under_any_cuts() {
 /// `gms lead` tells its program to stop when T/5 of the lease is left.
 #[test]
 //= docs/protocol.md#st-3
+#[ignore = "slow, so .ci/run runs it"]
 fn a_short_cut_leaves_the_owner_enough_lease() {
     for cluster in sample(Cluster::with_each_owner(4, 3)) {
         let (mut world, host) = (cluster.start(), cluster.owner);

@@ -73,6 +73,7 @@ fn members_come_along_when_all_seeds_restart() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn partitions_with_restarts_never_make_two_clusters() {
     Sweep { fixed: 0..short_or_full(10, 200), percent: 2 }.run(|seed| {
         let mut world = formed(seed, 5, 3);
@@ -282,6 +283,7 @@ fn a_stored_list_gives_no_second_cluster() {
 
 #[test]
 //= docs/protocol.md#vw-14
+#[ignore = "slow, so .ci/run runs it"]
 fn a_rolling_restart_ends_no_other_turn() {
     for (seed, [first, next]) in pairs(0..short_or_full(3, 20), [[0, 1], [2, 0]]) {
         let mut world = begin(Scenario { roles: 4, ..plain(seed, 4, 3) });

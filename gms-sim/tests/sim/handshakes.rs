@@ -55,6 +55,7 @@ fn assert_all_are_heard(world: &World, hosts: Range<Host>) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn connecting_all_pairs_at_once_removes_members() {
     for rtt in sample(ROUND_TRIPS_MS) {
         // The invariants would stop this world before the removal.
@@ -69,6 +70,7 @@ fn connecting_all_pairs_at_once_removes_members() {
 
 #[test]
 //= docs/protocol.md#fd-39
+#[ignore = "slow, so .ci/run runs it"]
 fn a_mass_start_costs_nobody_its_place() {
     for rtt in sample(ROUND_TRIPS_MS) {
         let mut world = seeds(rtt, CPU);

@@ -51,6 +51,7 @@ fn a_broken_line_keeps_its_jobs_state() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn voters_that_shut_down_wait_for_a_run() {
     // The run starts at about 18 s, and takes 20 s. The signals come 100 ms apart, the owner's last.
     let faults = "{ at = '1s', do = 'stop-worker', hosts = '0-1' },

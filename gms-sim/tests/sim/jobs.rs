@@ -115,6 +115,7 @@ pub(crate) fn paused_while_due(seed: u64) -> Scenario {
 
 #[test]
 //= docs/protocol.md#sc-14
+#[ignore = "slow, so .ci/run runs it"]
 fn times_are_missed_while_a_run_hangs() {
     let drain = "{ at = '10s', do = 'drain', hosts = '0-2', on = true }";
     // Without a limit, the time at 22 s may still run.
@@ -127,6 +128,7 @@ fn times_are_missed_while_a_run_hangs() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_hung_run_is_still_watched_after_a_lower_wire_version_has_dropped_its_pause() {
     let faults = "{ at = '8s', do = 'roles', host = 0, command = 'pause' },
         { at = '9s', do = 'limit-wire', host = 0, version = 2 }, { at = '11s', do = 'limit-wire', host = 0, version = 3 }";
@@ -143,6 +145,7 @@ fn a_time_that_comes_while_the_cluster_waits_for_a_seed_runs_late() {
 #[test]
 //= docs/protocol.md#sc-5
 //= docs/protocol.md#sc-15
+#[ignore = "slow, so .ci/run runs it"]
 fn a_due_time_runs_or_is_counted_after_a_change_or_a_pause() {
     assert_counts(changed_while_due, (4, 0));
     let lacks_it = |seed| while_due(seed, "{ at = '20s', do = 'job', hosts = '0-2', every = '40s' }");
@@ -163,6 +166,7 @@ fn a_failing_job_uses_its_retries_and_empties_its_queue_of_notices() {
 
 #[test]
 //= docs/protocol.md#sc-10
+#[ignore = "slow, so .ci/run runs it"]
 fn a_pause_leaves_its_time_out_and_a_late_start_counts_it() {
     assert_counts(run_during_pause, (1, 0));
     assert_counts(workers_return_late, (1, 1));

@@ -231,6 +231,7 @@ fn joiners_that_die_at_once_harm_nobody() {
 /// too large, and never arrives.
 #[test]
 //= docs/protocol.md#st-11
+#[ignore = "slow, so .ci/run runs it"]
 fn joiners_that_never_get_their_view_harm_nobody() {
     let link = Link { stream_mtu: Some(200), ..Link::default() };
     for seed in 0..short_or_full(1, 5) {

@@ -22,6 +22,7 @@ fn hang(members: usize, is_mute: impl Fn(usize) -> bool) -> impl Iterator<Item =
 /// cluster looks healthy.
 #[test]
 //= docs/protocol.md#st-6
+#[ignore = "slow, so .ci/run runs it"]
 fn a_restarted_seed_outvotes_one_without_streams() {
     for seeds in 3..=short_or_full(3, 5) {
         for (mute, restarted) in sample((0..3).flat_map(|mute| [1, 2].map(|step| (mute, (mute + step) % 3))))
@@ -46,6 +47,7 @@ fn a_restarted_seed_outvotes_one_without_streams() {
 /// TCP, but get no lease, which they need to serve clients.
 #[test]
 //= docs/protocol.md#st-6
+#[ignore = "slow, so .ci/run runs it"]
 fn a_seed_without_datagrams_starves_no_majority() {
     // No datagram fits into one byte, and streams have a limit of their own.
     let link = Link { mtu: Some(1), ..Link::default() };

@@ -236,6 +236,7 @@ const WORK: [(Fault, usize); 4] = [
 /// In wire version 2, a coordinator without streams can't ask for votes.
 #[test]
 //= docs/protocol.md#st-8
+#[ignore = "slow, so .ci/run runs it"]
 fn a_coordinator_whose_streams_fail_is_succeeded_once() {
     for (seed, (work, members)) in sample(pairs(0..short_or_full(1, 2), WORK)) {
         let mut world = formed(seed, 6, 5);

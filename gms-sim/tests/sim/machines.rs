@@ -56,6 +56,7 @@ fn a_machine_that_sleeps_for_less_than_the_timeout_accuses_nobody_and_stays() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_machine_that_sleeps_for_a_minute_is_removed_and_comes_back_and_takes_nobody_along() {
     for (host, clock_stops) in [(0, false), (2, false), (0, true), (2, true), (4, true)] {
         let suspend = Fault::Suspend { host, span: seconds(60), clock_stops };

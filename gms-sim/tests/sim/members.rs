@@ -54,6 +54,7 @@ fn a_joiner_finds_its_way_where_a_seed_is_down() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_joiner_that_dies_at_any_moment_of_its_joining_leaves_nothing_behind() {
     for after in [0, 1, 2, 3, 5, 8, 13, 21, 50] {
         let crash = Step { at: millis(10_000 + after), fault: Fault::Crash { host: 5 } };

@@ -45,11 +45,13 @@ fn large_days_pass() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_maintenance_pass() {
     sweep("maintenance", short_or_full(5, 100), 7);
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_restarts_pass() {
     sweep("restarts", short_or_full(4, 100), 7);
 }
@@ -62,6 +64,7 @@ fn days_of_crontabs_pass() {
 
 #[test]
 //= docs/protocol.md#ro-18
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_racks_pass() {
     sweep("racks", short_or_full(3, 60), 1);
 }

@@ -94,6 +94,7 @@ fn stored_seeds_outlast_a_restart_of_all() {
 
 #[test]
 //= docs/protocol.md#st-14
+#[ignore = "slow, so .ci/run runs it"]
 fn a_full_disk_holds_the_next_step_up() {
     let full = at(1, Fault::FullDisk { host: 1, on: true });
     assert_seeds(&run_with_disks([full.clone(), set_seeds()]), 5, &[0, 1, 2, 3]);

@@ -36,6 +36,7 @@ fn a_zone_serves_soon_after_each_outage() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_find_each_broken_promise() {
     for (fault, symptom) in sample([
         (Planted::HealingDropsOwnSide, "a host in reach is dropped"),
@@ -49,6 +50,7 @@ fn days_find_each_broken_promise() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn days_of_racks_find_a_damped_owner_that_keeps_all() {
     let (_, draw) = gms_sim::mixed::KINDS.iter().find(|(name, _)| *name == "racks").expect("a kind of day");
     let _planted = plant(&[Planted::DampedOwnersKeepAll]);
@@ -96,6 +98,7 @@ fn takings(site: &Scenario, planted: &[Planted]) -> usize {
 
 #[test]
 //= docs/protocol.md#ro-18
+#[ignore = "slow, so .ci/run runs it"]
 fn a_flapping_host_seldom_takes_work() {
     let preempts = ", priority = 1, preempt_after = '1s'";
     for site in

@@ -127,6 +127,7 @@ fn a_watcher_that_dies_after_its_hint_leaves_in_the_same_view() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_restart_on_the_same_port_at_any_step_of_the_check_rejoins() {
     for (host, eighths) in sample(pairs(0..5, 0..24)) {
         let mut world = settled(eighths.into(), 5, None);

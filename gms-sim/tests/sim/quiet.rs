@@ -142,6 +142,7 @@ fn a_healed_partition_warns_nobody_of_its_own_side() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_warning_outlasts_a_change_of_layout() {
     for (members, change) in sample([(32, Fault::Start { host: 32 }), (33, Fault::Leave { host: 10 })]) {
         let mut world = cluster(members, Link::default());
@@ -174,6 +175,7 @@ fn a_followed_member_needs_no_voter() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_pair_of_followed_members_shares_its_polls() {
     let mut world = cluster(40, Link::default());
     (0..40).for_each(|host| world.follow_list_on(host));
@@ -185,6 +187,7 @@ fn a_pair_of_followed_members_shares_its_polls() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_warning_outlasts_the_voters() {
     let mut world = cluster(40, Link::default());
     assert_all_warn(&mut world, 40, millis(1_500));

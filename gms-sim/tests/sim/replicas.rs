@@ -282,6 +282,7 @@ fn simultaneous_commands_found_one_cluster() {
 
 //= docs/protocol.md#rp-10
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_command_founds_only_without_a_cluster() {
     let mut world = cluster(0, 5, with_disks(vec![BY_COMMAND]));
     assert_eq!(bootstrap(&mut world, 4), Ok(BootstrapProgress::Works));
@@ -328,6 +329,7 @@ fn slow_lookups_only_delay_a_founding() {
 
 //= docs/protocol.md#rp-11
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn trusted_dns_founds_after_dropping_the_dead() {
     let dns = |fails| Fault::Dns { lag: T * 2, fails, lacks: 0.0, omits: Vec::new() };
     let mut world = cluster(0, 5, vec![BY_DNS]);

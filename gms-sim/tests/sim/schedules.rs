@@ -20,6 +20,7 @@ fn prefer_m2(line: &str) -> String {
 
 #[test]
 //= docs/protocol.md#sc-16
+#[ignore = "slow, so .ci/run runs it"]
 fn a_run_waits_for_its_hosts_clock() {
     let line = "every = '20s'";
     // The clocks differ by up to T/2 from the start, so one of these steps leaves the owner less
@@ -36,6 +37,7 @@ fn a_run_waits_for_its_hosts_clock() {
 
 #[test]
 //= docs/protocol.md#sc-17
+#[ignore = "slow, so .ci/run runs it"]
 fn a_result_outlasts_the_stop_of_all_hosts() {
     // The run that started at 18 s finishes its work on SIGTERM, after the majority has left.
     let line = "every = '20s', hangs = 1, trust_exit_code = true";
@@ -57,6 +59,7 @@ fn a_result_outlasts_the_stop_of_all_hosts() {
 
 #[test]
 //= docs/protocol.md#wr-7
+#[ignore = "slow, so .ci/run runs it"]
 fn a_seed_that_missed_the_upgrade_founds_nothing() {
     // The first seed would be the founder.
     for old in sample([0, 2]) {
@@ -97,6 +100,7 @@ fn an_unhealthy_host_holds_its_schedule_for_a_while() {
 
 #[test]
 //= docs/protocol.md#sc-10
+#[ignore = "slow, so .ci/run runs it"]
 fn a_schedule_that_began_ahead_needs_a_resume() {
     let ahead = "{ at = '0s', do = 'jump-wall-clock', hosts = '0-2', seconds = 1200 },
         { at = '5s', do = 'jump-wall-clock', hosts = '0-2', seconds = -1200 },

@@ -10,6 +10,7 @@ use crate::*;
 
 #[test]
 //= docs/protocol.md#st-2
+#[ignore = "slow, so .ci/run runs it"]
 fn half_of_four_seeds_is_no_majority() {
     let split = |second| at(second, Fault::Partition { groups: vec![vec![0, 1], vec![2, 3]] });
     let heal = |second| at(second, Fault::Heal);

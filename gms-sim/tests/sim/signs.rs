@@ -62,6 +62,7 @@ fn every_pattern_of_deaths_below_half_of_seven_makes_one_view_at_once() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn five_of_fifty_wherever_they_stand_make_one_view_at_once() {
     for seed in 0..short_or_full(1, 8) {
         let mut hosts: Vec<usize> = (0..50).collect();

@@ -108,6 +108,7 @@ fn neighbours_and_polled_peers_do_without_udp() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn lost_neighbours_leave_in_time_and_in_one_view() {
     let mut world = formed(4, MEMBERS, 3);
     let lost: Vec<Host> = (10..18).map(|place| host_at(&world, place)).collect();
@@ -129,6 +130,7 @@ fn a_lossy_network_makes_nobody_a_suspect() {
 
 #[test]
 //= docs/protocol.md#st-15
+#[ignore = "slow, so .ci/run runs it"]
 fn an_ordinary_member_becomes_a_seed_and_ends_no_lease() {
     for phase in 0..short_or_full(1, 6) {
         let faults = (0..MEMBERS).map(|host| at(0, Fault::StateDir { host, sync: T / 100 })).collect();

@@ -57,6 +57,7 @@ fn a_lower_priority_gets_no_share() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn jobs_stay_where_an_operator_moves_them() {
     let moves = [0, 1, 2, 3, 4]
         .map(|job| format!("{{ at = '5s', do = 'roles', host = 1, job = {job}, command = 'move' }},"));

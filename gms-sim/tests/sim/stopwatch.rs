@@ -38,6 +38,7 @@ fn a_large_cluster_keeps_its_times() {
 
 #[test]
 //= docs/protocol.md#fd-12
+#[ignore = "slow, so .ci/run runs it"]
 fn earlier_trouble_does_not_delay_a_removal() {
     for name in ["coordinator-flaps", "voter-flaps", "staggered-losses"] {
         let (scenario, _) = files::load(format!("regressions/{name}.toml"));

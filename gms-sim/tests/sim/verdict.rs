@@ -61,6 +61,7 @@ fn jobs_go_on_where_status_says_so() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn losing_more_never_improves_the_verdict() {
     Sweep { fixed: 0..short_or_full(8, 1_000), percent: 2 }
         .run(|seed| play(seed, Day::lose_more).unwrap_or_else(|failure| panic!("{failure}")));

@@ -176,6 +176,7 @@ fn founders_without_datagrams_warn_from_their_first_lease() {
 /// Wire version 2 has no way to let the seed without streams vote.
 #[test]
 //= docs/protocol.md#vw-25
+#[ignore = "slow, so .ci/run runs it"]
 fn without_notes_the_seeds_found_anew() {
     let cluster = Cluster::with_each_owner(3, 3).nth(1).unwrap();
     let mut world = cluster.start_without_notes();

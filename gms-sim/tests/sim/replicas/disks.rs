@@ -83,6 +83,7 @@ fn a_spares_directory_shows_the_gap() {
 
 //= docs/protocol.md#rp-12
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn repeated_power_cuts_among_handovers_leave_no_gap() {
     Sweep { fixed: 0..short_or_full(3, 200), percent: 1 }.run(|seed| {
         let (mut world, mut rng) = (with_schedule(seed), Rng::with_seed(seed));
@@ -113,6 +114,7 @@ fn repeated_power_cuts_among_handovers_leave_no_gap() {
 
 //= docs/protocol.md#rp-12
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn restarts_after_a_step_leave_no_gap() {
     for file in sample([
         "the-last-voter-restarts-twice",

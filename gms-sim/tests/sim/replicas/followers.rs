@@ -86,6 +86,7 @@ fn a_restarted_member_that_waits_to_join_is_not_quiet() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_member_that_hears_nobody_withdraws_its_warnings() {
     let mut world = with_fixed_seeds();
     for host in 0..4 {
@@ -99,6 +100,7 @@ fn a_member_that_hears_nobody_withdraws_its_warnings() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_survivor_that_owes_no_heartbeats_stays_listed() {
     let heartbeat_recipients = Some(gms_core::config::HeartbeatRecipients::Predecessors(1));
     let scenario = Scenario { heartbeat_recipients, ..site(0, 3, vec![BY_COMMAND, Fault::MembersOnly]) };

@@ -31,6 +31,7 @@ pub(crate) const CASES: &[(Planted, fn())] = &[
 ];
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn each_planted_fault_fails_its_test() {
     for (fault, test) in sample(CASES) {
         let _planted = plant(&[*fault]);
@@ -39,6 +40,7 @@ fn each_planted_fault_fails_its_test() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_stopwatch_of_a_day_finds_planted_faults() {
     let (day, _) = files::load("replicas/two-clusters-meet.toml");
     for (seed, fault, symptom) in sample([
@@ -101,6 +103,7 @@ fn report(world: &mut World, host: Host) -> ReplicaReport {
 //= docs/protocol.md#rp-24
 //= docs/protocol.md#rp-28
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_oldest_of_three_remains() {
     let mut world = replicas(0, 8, Vec::new());
     let oldest = world.view(0).cluster();
@@ -173,6 +176,7 @@ fn a_directory_brings_its_tokens() {
 
 //= docs/protocol.md#rp-26
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_power_cut_at_any_step_leaves_one_cluster() {
     for (step, hosts) in sample(pairs(0..40, [0..3, 3..5, 0..5]).step_by(short_or_full(17, 1))) {
         let disks = (0..5).map(|host| Fault::StateDir { host, sync: millis(40) });
@@ -231,6 +235,7 @@ fn beside_newcomer(fails: bool) -> World {
 //= docs/protocol.md#rp-24
 //= docs/protocol.md#rp-27
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_open_run_outlasts_a_cluster_that_ran_nothing() {
     // After a restart, the voters' cluster is the younger one.
     for (fails, restarts) in sample(pairs([true, false], [0, 3])) {
@@ -267,6 +272,7 @@ fn a_pause_on_the_losing_side_survives() {
 
 //= docs/protocol.md#rp-42
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn returning_voters_bring_their_pause() {
     let mut world = beside_newcomer(true);
     world.inflict(Fault::Roles { host: 0, job: 0, command: JobCommand::Pause });
@@ -307,6 +313,7 @@ fn found_site(world: &mut World, site: &[Host]) -> Token {
 
 //= docs/protocol.md#rp-43
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_site_restarts_beside_strangers() {
     let (mut world, site) = (replicas(0, 3, with_disks(Vec::new())), [3, 4, 5]);
     found_site(&mut world, &site);

@@ -88,6 +88,7 @@ fn unset_values_stay_the_clusters() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn only_a_balancer_may_leave_the_timing_unset() {
     let (new, unset) = (timeout(T * 2), TimingOverrides::default());
     for (timing, voters, result) in
@@ -104,6 +105,7 @@ fn only_a_balancer_may_leave_the_timing_unset() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_changeover_outlasts_its_coordinator() {
     for (step, is_cut) in sample(pairs(0..24, [false, true]).step_by(short_or_full(5, 1))) {
         let (mut world, new) = (pool(step.into()), timeout(T / 4));
