@@ -1,7 +1,7 @@
 //! Starts a second connection beside one whose first packet seems lost.
 //!
 //! Linux repeats a lost SYN only after a second, which is longer than a whole removal. So a dial that has
-//! no answer after [`SPARE_AFTER`] gets a *spare* socket. The first of the two to be accepted or refused
+//! no answer after [`SPARE_AFTER`] gets a *spare* socket. The first of the two to be accepted or to fail
 //! becomes the connection, and the other is closed. Neither has carried a byte by then, so the caller
 //! gets one result, and the peer one request.
 //!
