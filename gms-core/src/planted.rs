@@ -395,7 +395,7 @@ mod switch {
 
     #[cfg(test)]
     mod tests {
-        use super::*;
+        use super::{Planted, is, plant};
 
         #[test]
         fn faults_are_planted_in_one_thread() {

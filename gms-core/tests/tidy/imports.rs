@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{code_only, expect_none, is_identifier, product_files};
+use super::{code_only, expect_none, is_identifier, product_files, read, table_after};
 
 /// A path from the crate's root.
 type Path = Vec<String>;
 
-#[test]
-fn imports_run_one_way() {
+/// Returns the name and code of each module, by its crate.
+fn crates() -> BTreeMap<String, Vec<(String, String)>> {
     let mut crates: BTreeMap<String, Vec<(String, String)>> = BTreeMap::new();
     for file in product_files() {
         let Some((root, name)) = file.name.split_once("/src/") else { continue };
@@ -18,11 +18,30 @@ fn imports_run_one_way() {
         let name = if ["lib", "main"].contains(&name) { "" } else { name };
         crates.entry(root.to_owned()).or_default().push((name.to_owned(), code_only(file.product())));
     }
+    crates
+}
+
+#[test]
+fn imports_run_one_way() {
+    let crates = crates();
     assert!(crates.len() >= 13 && imports(&crates["gms-core"]).len() > 200, "the sources have moved");
     let all = crates
         .iter()
         .flat_map(|(root, modules)| cycles(modules).into_iter().map(move |it| format!("{root}: {it}")));
     expect_none("cycles: move what both sides need into a module below them", all);
+}
+
+#[test]
+fn the_core_keeps_its_documented_order() {
+    let heading = "In `gms-core`, a module imports only those above it or in its row:";
+    let rows = table_after(&read("ARCHITECTURE.md"), heading);
+    let row_of = |module: &str| {
+        let row = rows.iter().position(|row| row[0].contains(&format!("`{module}`")));
+        row.unwrap_or_else(|| panic!("ARCHITECTURE.md has no row for `{module}`"))
+    };
+    let at_the_root = imports(&crates()["gms-core"]).into_iter().filter(|(from, _)| !from.contains('/'));
+    let downwards = at_the_root.filter(|(from, to)| row_of(from) < row_of(to));
+    expect_none("imports against the order", downwards.map(|(from, to)| format!("{from} imports {to}")));
 }
 
 #[test]
