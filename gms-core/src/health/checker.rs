@@ -211,7 +211,7 @@ pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox)
     }
     let ended = concluded.into_iter().filter_map(|(peer, verdict)| end(facts, peer, verdict, out)).collect();
     let running = peers.iter().filter_map(|(_, peer)| Some(peer.final_check.as_ref()?.due(facts)));
-    let head_starts = peers.iter().filter_map(|(_, peer)| Some(peer.head_start.as_ref()?.due(facts)));
+    let head_starts = peers.iter().filter_map(|(_, peer)| Some(peer.head_start.as_ref()?.due()));
     peers.timers.final_checks = running.chain(head_starts).min().unwrap_or(Timestamp::FAR_FUTURE);
     ended
 }

@@ -361,7 +361,7 @@ impl FinalCheck {
     }
 
     pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        self.silent_at(facts).min(self.request.next_at).min(self.recheck_at()).min(self.early_recheck.due())
+        self.silent_at(facts).min(self.request.next_at).min(self.recheck_at()).min(self.early_recheck_at())
     }
 
     const fn recheck_at(&self) -> Timestamp {
@@ -372,9 +372,7 @@ impl FinalCheck {
         if facts.now >= self.recheck_at() {
             self.recheck(facts, out);
         }
-        if facts.now >= self.early_recheck.due() {
-            self.start_early_recheck(facts, out);
-        }
+        self.start_early_recheck_if_due(facts, out);
         if facts.now >= self.request.next_at {
             self.send_requests(facts, out);
         }

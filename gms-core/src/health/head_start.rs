@@ -5,8 +5,8 @@
 //! the *head start*. When the report arrives, the check has usually had its refusals already.
 //!
 //! The hint is no evidence. A head start reaches no verdict, and tells the application nothing. It ends
-//! at any finding but a refusal, or after the length of a grace period, unless a report has made it a
-//! real check by then.
+//! at any finding but a refusal, or when the report is overdue. Until then, the removal of other members
+//! waits for that report, so that members who died together leave in one view.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +17,7 @@ use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::final_check::FinalCheck;
 use crate::health::peers::{HeadStart, Peer, Peers};
+use crate::health::verdict::PROOF_MAX;
 use crate::io::ProbeId;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
@@ -24,8 +25,8 @@ use crate::message::CheckId;
 use crate::time::Timestamp;
 
 impl HeadStart {
-    pub(super) fn due(&self, facts: &Facts) -> Timestamp {
-        self.expires_at.min(self.check.due(facts))
+    pub(super) fn due(&self) -> Timestamp {
+        self.expires_at.min(self.check.early_recheck_at())
     }
 
     pub(super) fn abandon(self, out: &mut Outbox) {
@@ -49,9 +50,10 @@ pub(super) fn begin(
     let mut check = FinalCheck::new(facts, (suspect, Reason::Disconnected), false, Vec::new(), &barred, rng);
     check.send_requests(facts, out);
     check.overlap_recheck(facts);
-    let expires_at = facts.now + check.grace(facts);
+    // The watcher's probe may be reset and repeated, or its host may be busy.
+    let expires_at = facts.now + check.grace(facts) + PROOF_MAX;
     let head_start = HeadStart { check: Box::new(check), watcher, expires_at };
-    peers.continue_final_checks(head_start.due(facts));
+    peers.continue_final_checks(head_start.due());
     peers.of_mut(suspect).head_start = Some(head_start);
 }
 
@@ -123,7 +125,8 @@ pub(super) fn handle_probe_done(
 pub(super) fn handle_timeout(facts: &Facts, peer: &mut Peer, out: &mut Outbox) {
     end_if_expired(facts, peer, out);
     if let Some(head_start) = &mut peer.head_start {
-        head_start.check.handle_timeout(facts, out);
+        // The check's other timers lead to a verdict, so they wait for the report.
+        head_start.check.start_early_recheck_if_due(facts, out);
     }
 }
 

@@ -27,6 +27,13 @@ fn settled(seed: u64, members: usize, proxied: Option<usize>) -> World {
     world
 }
 
+/// Returns the hosts of seven members, from the coordinator on. Each watches the next.
+fn ring(world: &World) -> [Host; 7] {
+    let mut hosts = std::array::from_fn(|host| host);
+    hosts.sort_by_key(|host| world.view(0).place(&world.id(*host)));
+    hosts
+}
+
 /// m3 dies. The hint and the coordinator's own probes are quick, but m3 is far from all others.
 pub(crate) fn only_the_checker_is_near(seed: u64) -> Scenario {
     let far = |from| at(7, Fault::Link { from, to: 3, link: delayed(ROUND_TRIP * 8) });
@@ -111,18 +118,34 @@ fn a_watcher_that_dies_after_its_hint_leaves_in_the_same_view() {
     for (seed, micros) in sample(pairs(0..3, (2_800..4_200).step_by(100))) {
         let mut world = cluster::formed(seed, 7, 7);
         world.pass(seconds(3));
-        let ring = Vec::from_iter((0..7).map(|host| world.view(0).place(&world.id(host)).unwrap()));
-        let watcher_of = |host: Host| ring.iter().position(|place| (place + 1) % 7 == ring[host]).unwrap();
-        let host = (1..7).find(|host| watcher_of(*host) != 0).unwrap();
+        let [_, watcher, host, ..] = ring(&world);
         let before = world.view(0).id();
         world.inflict(Fault::Crash { host });
         // The watch connection ends after about 3 ms.
         world.pass(Duration::from_micros(micros));
-        world.inflict(Fault::Crash { host: watcher_of(host) });
+        world.inflict(Fault::Crash { host: watcher });
         world.wait(millis(100), |world| world.view(0).len() == 5);
         if micros < 3_500 {
             assert_eq!(world.view(0).id().0, before.0 + 1, "seed {seed}, {micros} µs");
         }
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
+fn a_late_report_after_a_hint_splits_no_removal() {
+    for (seed, late_ms) in sample(pairs(0..3, [20, 5, 15, 30])) {
+        let mut world = cluster::formed(seed, 7, 3);
+        // Between two rounds of heartbeats, whose ICMP errors would bring other reports.
+        world.pass(millis(3_300));
+        let [.., first, _, watcher, second] = ring(&world);
+        let before = world.view(0).id();
+        // This delays only the watcher's probe, and so its report.
+        world.inflict(Fault::Link { from: watcher, to: second, link: delayed(millis(late_ms)) });
+        world.inflict(Fault::Crash { host: first });
+        world.inflict(Fault::Crash { host: second });
+        world.wait(millis(100), |world| world.view(0).len() == 5);
+        assert_eq!(world.view(0).id().0, before.0 + 1, "seed {seed}, {late_ms} ms");
     }
 }
 

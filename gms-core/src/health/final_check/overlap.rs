@@ -25,10 +25,6 @@ pub(super) enum EarlyRecheck {
 }
 
 impl EarlyRecheck {
-    pub(super) const fn due(self) -> Timestamp {
-        if let Self::Due(at) = self { at } else { Timestamp::FAR_FUTURE }
-    }
-
     /// Ends it. Returns its probe if that still runs.
     pub(super) const fn take_probe(&mut self) -> Option<ProbeId> {
         if let Self::Running(probe) = std::mem::replace(self, Self::Unwanted) { Some(probe) } else { None }
@@ -52,7 +48,14 @@ impl FinalCheck {
         planted!(OneEarlyRefusalSuffices => self.early_recheck = EarlyRecheck::Refused);
     }
 
-    pub(super) fn start_early_recheck(&mut self, facts: &Facts, out: &mut Outbox) {
+    pub(in crate::health) const fn early_recheck_at(&self) -> Timestamp {
+        if let EarlyRecheck::Due(at) = self.early_recheck { at } else { Timestamp::FAR_FUTURE }
+    }
+
+    pub(in crate::health) fn start_early_recheck_if_due(&mut self, facts: &Facts, out: &mut Outbox) {
+        if facts.now < self.early_recheck_at() {
+            return;
+        }
         self.early_recheck = match check_target(facts, &self.request.target) {
             Some(target) => EarlyRecheck::Running(out.start_probe(target, self.request.step)),
             None => EarlyRecheck::Unwanted,

@@ -217,7 +217,8 @@ impl Health {
             self.pinged_all_at.filter(|at| facts.now.since(*at) < facts.timing().check_timeout)?;
         let until = |id: MemberId| {
             let record = facts.contacts.get(&id).filter(|record| record.acked(|_| true) < Some(requested))?;
-            let wait = if self.crash_signals.is_probing(&id) { PROOF_MAX } else { RESPONSE_WAIT_MAX };
+            let is_probed = self.crash_signals.is_probing(&id) || self.peers.of(&id).head_start.is_some();
+            let wait = if is_probed { PROOF_MAX } else { RESPONSE_WAIT_MAX };
             Some(
                 requested
                     + (record.link().rtt().unwrap_or_default() * 4 + wait).min(facts.timing().check_timeout),
