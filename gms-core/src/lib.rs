@@ -2,7 +2,8 @@
 //! every survivor the same list of who is alive. It builds on Apache Geode's failure detector.
 //!
 //! That list is a [`View`], and views are numbered. When a process joins, leaves or dies, the
-//! members agree on the next view. The *seeds*, usually three or five members, vote on it.
+//! members agree on the next view. The *voters*, usually three or five members, decide it. The API
+//! calls their fixed addresses [`seeds`].
 //!
 //! # Crates and transports
 //!
@@ -37,11 +38,11 @@
 //! 1. The members form a ring, and each one watches the heartbeats of its successor.
 //! 2. If the successor is silent for the member timeout (5 s by default), its watcher sends it a
 //!    heartbeat request.
-//! 3. If no response comes, the watcher sends a suspect report to the *coordinator*, the seed that
+//! 3. If no response comes, the watcher sends a suspect report to the *coordinator*, the voter that
 //!    proposes views.
 //! 4. The coordinator makes a final check, with datagrams and a new connection. It doesn't wait for
 //!    the report if it notices the silence itself.
-//! 5. If that check fails, a majority of the seeds agrees on a view without the suspect.
+//! 5. If that check fails, a majority of the voters agrees on a view without the suspect.
 //!
 //! A lost host is removed after about 1.25 member timeouts. A killed process is removed within
 //! milliseconds if its host still refuses TCP connections. A member that is only cut off loses its

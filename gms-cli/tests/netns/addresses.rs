@@ -62,7 +62,7 @@ fn seeds_that_swap_addresses_keep_their_seats() {
         site.give_job_to(2);
         site.assign(&[(1, 2), (2, 1)]);
         for (host, other) in [(1, 2), (2, 1)] {
-            site.until_said(host, &format!("is that of seed s{other}:7790"));
+            site.until_said(host, &format!("is that of voter s{other}:7790"));
             assert!(site.view(host).is_some_and(|view| view.state != State::Member));
         }
         site.publish(&[2, 1, 3]);
@@ -90,7 +90,7 @@ fn the_only_seeds_old_address_founds_nothing() {
         });
         // Its questions to the seed come back to it from here on.
         site.assign(&[(2, 1)]);
-        site.until_said(2, "is that of seed s1:7790");
+        site.until_said(2, "is that of voter s1:7790");
         site.assign(&[(1, 11)]);
         site.until_said(1, "its address changed");
         assert!(site.view(2).is_some_and(|view| view.members.is_empty()));
@@ -164,7 +164,7 @@ fn defaults_work_with_ipv6_alone() {
         site.start(1..=2);
         site.until_whole(&[1, 2]);
         let (doctor, transport) = (format!("doctor {}", site.flags()), site.transport);
-        site.expect(3, &doctor, 0, "2 of 2 seeds are up");
+        site.expect(3, &doctor, 0, "2 of 2 voters are up");
         site.expect(3, &format!("{doctor} --bind 0.0.0.0:7790"), 1, "has only IPv6");
         site.lead(3, &format!("{} --bind 0.0.0.0:7790", site.flags()));
         site.expect(1, "wait --members 2", 0, "");
@@ -203,7 +203,7 @@ fn the_doctor_tells_a_cut_from_a_start() {
         site.lab.cut(&[1, 2], &[3]).expect("the network changes");
         site.until_said(3, "it hears no other member");
         let report = site.expect(3, &doctor, 1, "problem  member: is isolated");
-        assert!(report.contains("problem  majority: 2 of 3 seeds are down or cut off"), "{report}");
+        assert!(report.contains("problem  majority: 2 of 3 voters are down or cut off"), "{report}");
     });
 }
 

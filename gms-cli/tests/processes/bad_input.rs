@@ -102,7 +102,7 @@ fn a_misspelt_log_level_is_refused() {
 fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
     let dead = free_addr();
     let flags = ["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"];
-    let answer = format!("seed {dead} refused the connection");
+    let answer = format!("{dead} refused the connection");
     refused(3, &flags, &[&answer, "no member answers: start one there"]);
 }
 
@@ -122,8 +122,8 @@ fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_list
     let seeds = format!("{own},{dead},no-such-host.invalid:7790");
     let line =
         format!("run --log off --http off --bind {own} --join {seeds} --join-timeout 2s --member-timeout 1s");
-    let answer = "seed no-such-host.invalid:7790 does not resolve";
-    ends_with(3, &words(&line), &["1 of 3 seeds are up, and 2 are needed", answer]);
+    let answer = "no-such-host.invalid:7790 does not resolve";
+    ends_with(3, &words(&line), &["1 of 3 voters are up, and 2 are needed", answer]);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_member_says_what_its_seeds_answer_while_it_waits() {
     let seeds = [own.as_str(), &other, &dead];
     let mut member = Member::start_at("m1", &own, &seeds, &[]);
     let waiting = member.wait_event("waiting");
-    assert!(waiting["advice"].as_str().unwrap().contains("1 of 3 seeds are up"), "{waiting}");
+    assert!(waiting["advice"].as_str().unwrap().contains("1 of 3 voters are up"), "{waiting}");
     let answers = waiting["seeds"].as_array().unwrap();
     for seed in [&other, &dead] {
         assert!(answers.contains(&json!({ "seed": seed, "answer": "refused the connection" })), "{waiting}");
@@ -181,7 +181,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let said = refused(3, &words(&line), &[]);
     let (first, _) = said.split_once('\n').unwrap();
     let advice = "belongs to cluster \"default\": start this member with the cluster name \"default\"";
-    assert!(first.contains(&format!("seed {seed} {advice}")), "{said}");
+    assert!(first.contains(&format!("{seed} {advice}")), "{said}");
 }
 
 #[test]

@@ -203,6 +203,6 @@ fn a_dead_sentinel_holds_nobody_up() {
 
 #[test]
 fn what_can_not_work_is_refused() {
-    ends_with(2, &["lead", "job", "--", "true"], &["name the seeds, or add --alone"]);
+    ends_with(2, &["lead", "job", "--", "true"], &["name the voters, or add --alone"]);
     ends_with(2, &["lead", "job", "--alone", "--", "/nowhere/at-all"], &["name an executable file"]);
 }

@@ -44,7 +44,7 @@ fn members_of_different_transports_say_so() {
     let join = ["run", "--bind", "127.0.0.1:0", "--http", "off", "--join-timeout", "2s", "--join"];
     for (seed, flags) in [(&udp.addr, &QUIC[..]), (&quic.addr, &[])] {
         let why = "speaks another transport: start this member with the transport of the others";
-        complains(gms(&join).arg(seed).args(flags), 3, &[&format!("seed {seed} {why}")]);
+        complains(gms(&join).arg(seed).args(flags), 3, &[&format!("{seed} {why}")]);
     }
 }
 

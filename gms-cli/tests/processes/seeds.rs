@@ -77,7 +77,7 @@ fn one_address_adds_a_healthy_host() {
         let contact = members.last().unwrap().addr.clone();
         let doctor =
             shown(&["doctor", "--name", name, "--bind", &free_addr(), "--join", &contact, "--http", "off"]);
-        assert!(doctor.contains("3 of 3 seeds are up"), "{doctor}");
+        assert!(doctor.contains("3 of 3 voters are up"), "{doctor}");
         members.push(Member::start(name, &[&contact]));
         wait_one_view(members.iter());
     }
@@ -160,7 +160,7 @@ impl HostsFile {
 fn assert_refuses(mut member: Member, addresses: &str) {
     let event = member.wait(|e| e["event"] == "stopped" || e["event"] == "joined");
     assert_eq!(event["reason"], "shared_seed_name", "{event}");
-    member.wait_log(&format!("resolves to {addresses}, but a seed must be one process"));
+    member.wait_log(&format!("resolves to {addresses}, but a voter must be one process"));
     assert_eq!(member.ended(), Some(NOT_JOINED));
 }
 

@@ -74,7 +74,7 @@ fn one_host_grows_to_five_without_a_break() {
     assert_one_run(&cluster);
     start(&mut cluster, &[1, 2], &[0]);
     set(&cluster, 0, &[0, 1, 2]);
-    for (host, finding) in [(0, "--join is out of date"), (4, "3 of 3 seeds are up")] {
+    for (host, finding) in [(0, "--join is out of date"), (4, "3 of 3 voters are up")] {
         let mut doctor = gms(&["doctor", "--bind", &cluster.addrs[host], "--join", &cluster.list(&[0])]);
         doctor
             .args(["--name", &format!("m{host}"), "--http", "off"])
@@ -84,7 +84,7 @@ fn one_host_grows_to_five_without_a_break() {
     // One has the list to come, and one a copy of the first settings.
     start(&mut cluster, &[3], &ALL);
     start(&mut cluster, &[4], &[0]);
-    cluster[3].wait_warning("--join names seeds that the cluster does not have");
+    cluster[3].wait_warning("--join names voters that the cluster does not have");
     let at = cluster[3].http.clone();
     follow(&at, "unused_seeds", "gms seeds set", || set(&cluster, 3, &ALL));
     assert_one_run(&cluster);

@@ -45,9 +45,9 @@ impl fmt::Display for JoinFailure {
             None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.seeds))?,
         }
         let search = Search::from_seeds(&self.seeds);
-        let (kind, rows) = search.as_ref().map_or(("seed ", &self.seeds), |it| ("", &it.answers));
+        let rows = search.as_ref().map_or(&self.seeds, |it| &it.answers);
         let separator = if f.alternate() { "; " } else { "\n  " };
-        rows.iter().try_for_each(|(seed, response)| write!(f, "{separator}{kind}{seed} {response}"))
+        rows.iter().try_for_each(|(seed, response)| write!(f, "{separator}{seed} {response}"))
     }
 }
 
@@ -78,18 +78,18 @@ fn advice_on_coordinator(at: SocketAddr) -> String {
 
 fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
     if let Some((seed, response)) = seeds.iter().find(|(_, response)| response.is_misfit()) {
-        return format!("seed {}", advice_on_mismatch(seed, response));
+        return advice_on_mismatch(seed, response);
     }
     if let Some((seed, response)) = seeds.iter().find(|(_, response)| *response == SeedAnswer::TwoProcesses) {
         return format!(
-            "seed {seed} {response}: give each process a name of its own, so that neither takes the other's seat"
+            "{seed} {response}: give each process a name of its own, so that neither takes the other's vote"
         );
     }
     let is_mine = |(_, response): &&(SeedName, SeedAnswer)| *response == SeedAnswer::ThisProcess;
     let mine: Vec<&str> = seeds.iter().filter(is_mine).map(|(seed, _)| seed.as_str()).collect();
     if mine.len() > 1 {
         return format!(
-            "these seeds are all this member: {}; name each process once in --join",
+            "these addresses are all this member: {}; name each process once in --join",
             mine.join(", ")
         );
     }
@@ -117,19 +117,19 @@ fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
             );
         }
         return format!(
-            "{up} of {} seeds are up, and {needed} {verb} needed: start more of them, or correct --join{firewall}",
+            "{up} of {} voters are up, and {needed} {verb} needed: start more of them, or correct --join{firewall}",
             seeds.len()
         );
     }
     let Some(mine) = mine.first() else {
         return String::from(
-            "this member is not in its own seed list, so it waits until the seeds have started a cluster; if it should be a \
-             seed, correct --join, or add --seat",
+            "this member is not in its own --join, so it waits until the voters have started a cluster; if it should be a \
+             voter, correct --join, or add --seat",
         );
     };
     let port = mine.rsplit(':').next().unwrap_or_default();
     format!(
-        "enough seeds are up, but they did not start a cluster: check that each has its own --name, and that port {port} \
+        "enough voters are up, but they did not start a cluster: check that each has its own --name, and that port {port} \
          passes UDP and TCP both ways; `gms doctor` tests both, and also --join and --advertise"
     )
 }
@@ -152,7 +152,7 @@ fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
         // This answer does not show whose list is right.
         SeedAnswer::OtherSeeds(_) => {
             return format!(
-                "{seed} {response}: {ONE_LIST}; if that seed is permanently off, restart this member"
+                "{seed} {response}: {ONE_LIST}; if that host is permanently off, restart this member"
             );
         }
         SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),
@@ -178,7 +178,7 @@ impl fmt::Display for StopReason {
                 "excluded from the cluster, and told not to join again: start it again, or let it rejoin"
             }
             Self::Aborted => "stopped at once, without leaving: the others find this member gone",
-            Self::SharedSeedName(shared) => return write!(f, "seed {shared}: {}", SharedSeedName::ADVICE),
+            Self::SharedSeedName(shared) => return write!(f, "{shared}: {}", SharedSeedName::ADVICE),
             Self::TransportFailed(why) => return write!(f, "{why}: start the member again"),
         })
     }
@@ -198,23 +198,24 @@ mod tests {
     fn a_minority_of_seeds_is_counted_and_each_is_listed() {
         let said = failure(vec![SeedAnswer::ThisProcess, SeedAnswer::Refused, SeedAnswer::Unresolved]);
         let expected = "\
-could not join a cluster in 24s: 1 of 3 seeds are up, and 2 are needed: start more of them, or correct --join
-  seed 10.0.0.1:7790 is this member
-  seed 10.0.0.2:7790 refused the connection
-  seed 10.0.0.3:7790 does not resolve";
+could not join a cluster in 24s: 1 of 3 voters are up, and 2 are needed: start more of them, or correct --join
+  10.0.0.1:7790 is this member
+  10.0.0.2:7790 refused the connection
+  10.0.0.3:7790 does not resolve";
         assert_eq!(said, expected);
     }
 
     #[test]
     fn each_pair_of_answers_has_its_advice() {
         use SeedAnswer::*;
-        let misfit = "seed 10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
+        let misfit =
+            "10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
         for (answers, advice) in [
             ([TwoProcesses, NotInCluster], "10.0.0.1:7790 leads to this member and to another process"),
             ([ThisProcess, NotInCluster], "its own --name, and that port 7790 passes UDP and TCP"),
             ([ThisProcess, NoAnswer], "if the silent ones run, open port 7790"),
             ([Refused, Refused], "no member answers: start one there"),
-            ([NotInCluster, NotInCluster], "this member is not in its own seed list"),
+            ([NotInCluster, NotInCluster], "this member is not in its own --join"),
             ([Coordinator(addr(7)), NoAnswer], "the coordinator at 10.0.0.8:7790 did not let this member in"),
             ([NoAnswer, OtherCluster("orders".into())], misfit),
         ] {

@@ -76,7 +76,7 @@ pub fn waiting(seeds: &[(impl Display, impl Display)], why: &str) -> String {
     let parts: Vec<String> = seeds.iter().map(|(seed, answer)| format!("{seed} {answer}")).collect();
     // A non-voter may list any members, so a majority of its list means nothing.
     let is_listed = seeds.iter().any(|(_, answer)| answer.to_string() == SeedAnswer::ThisProcess.to_string());
-    let awaited = if is_listed { "a majority of the seeds" } else { "a cluster" };
+    let awaited = if is_listed { "a majority of the voters" } else { "a cluster" };
     format!("waiting for {awaited}: {} ({why})", parts.join("; "))
 }
 

@@ -151,7 +151,7 @@ impl Warning {
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
             Self::SharedSeat { .. } => {
-                "stop all but one of them; then list each seed in --join by a name of its own, and give no two the same --seat"
+                "stop all but one of them; then list each voter in --join by a name of its own, and give no two the same --seat"
             }
             Self::StuckHandover { .. } => {
                 "look at the owner's program: it must end on SIGTERM, or drop its turn when `handover_asked` returns"
@@ -194,7 +194,7 @@ impl Warning {
                 "start those voters or repair their --state-dir; restarting a majority without it lets runs go on, but a time may then repeat"
             }
             Self::UnusedSeeds(_) => {
-                "change the seeds with `gms seeds set`, or correct --join and restart this member"
+                "change the voters with `gms seeds set`, or correct --join and restart this member"
             }
         }
     }
@@ -261,7 +261,7 @@ impl fmt::Display for Warning {
                 names(seeds)
             ),
             Self::UnusedSeeds(seeds) => {
-                write!(f, "--join names seeds that the cluster does not have ({})", names(seeds))
+                write!(f, "--join names voters that the cluster does not have ({})", names(seeds))
             }
             Self::SimilarRoles(one, other) => {
                 write!(f, "{one:?} and {other:?} look alike but are two roles, so one job may run twice")
@@ -333,13 +333,13 @@ pub struct SharedSeedName {
 }
 
 impl SharedSeedName {
-    pub(super) const ADVICE: &str = "list each seed in --join by a name or address of its own; add --seat only if all these \
+    pub(super) const ADVICE: &str = "list each voter in --join by a name or address of its own; add --seat only if all these \
                                      addresses lead to this one process; for identical replicas, use --join any:HOST";
 }
 
 impl fmt::Display for SharedSeedName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
-        write!(f, "{} resolves to {}, but a seed must be one process", self.seed, addresses.join(", "))
+        write!(f, "{} resolves to {}, but a voter must be one process", self.seed, addresses.join(", "))
     }
 }

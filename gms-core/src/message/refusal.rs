@@ -32,7 +32,7 @@ pub enum JoinRefusal {
     Record(String),
     /// The joiner was started with another seed list.
     #[error(
-        "this process was started with the seeds {joiner}, and the cluster has {cluster}: restart the process with the cluster's list in --join"
+        "this process was started with the voters {joiner}, and the cluster has {cluster}: restart the process with the cluster's list in --join"
     )]
     Seeds {
         /// The joiner's seeds.
@@ -73,7 +73,7 @@ fn seat_taken(seat: &str) -> String {
     if SeedName::parse(seat).is_ok_and(|seat| seat.is_personal()) {
         return "a running replica has the same vote, so its state directory was copied: give the copy an empty one".into();
     }
-    format!("the seed {seat} is another process that is running: start one process at each seed's name")
+    format!("the voter {seat} is another process that is running: start one process at each voter's name")
 }
 
 impl JoinRefusal {

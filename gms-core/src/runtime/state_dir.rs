@@ -137,7 +137,7 @@ impl StateDir {
         if let Some(seeds) =
             self.stored.as_ref().filter(|stored| configured.is_some_and(|it| !stored.has_names_of(it)))
         {
-            tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored seeds win: in case the file is lost, set --join to what `gms seeds` shows on a working member");
+            tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored list of voters wins: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
         let (writer, writes) = mpsc::channel();
         std::thread::Builder::new()

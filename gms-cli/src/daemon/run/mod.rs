@@ -70,7 +70,7 @@ pub(crate) fn command(args: RunArgs) -> Result<Code, Failure> {
 pub(crate) fn lead(args: LeadArgs) -> Result<Code, Failure> {
     if args.run.join.is_empty() && !args.alone {
         return Err(Failure::usage(
-            "without --join every host would run the program: name the seeds, or add --alone if there is only this host",
+            "without --join every host would run the program: name the voters, or add --alone if there is only this host",
         ));
     }
     let job = Job::of_lead(&args)?;

@@ -74,7 +74,7 @@ fn tcp_clients_need_the_secret_and_the_ca() {
 #[test]
 fn wrong_flags_and_sockets_are_refused() {
     let host = Host::start();
-    host.expect("gms lead x -- true", 2, "name the seeds");
+    host.expect("gms lead x -- true", 2, "name the voters");
     host.expect("gms lead x --at $GMS_AT --name b -- true", 2, "--name sets up a member");
     host.expect("GMS_NAME=b gms lead x --at $GMS_AT --exit -- true", 0, "");
     for (path, why) in [("a.sock", "is in use"), ("go", "is not a socket"), (&"x".repeat(200), "too long")] {

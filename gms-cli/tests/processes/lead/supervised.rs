@@ -119,7 +119,7 @@ fn settings_work_in_all_three_places() {
     host.write("gms.toml", file);
     host.expect(&lead, 124, "");
     assert!(!host.dir().join("survived").exists());
-    host.expect("gms lead x -- true", 2, "name the seeds");
+    host.expect("gms lead x -- true", 2, "name the voters");
     host.expect("unset GMS_AT; gms lock y gms lock y true", 7, "");
     host.expect("GMS_CONFLICT_EXIT_CODE=8 gms lock y gms lock y true", 8, "");
     host.expect("gms lead x --at $GMS_AT --no-retry -- true", 2, "--no-retry needs --schedule");

@@ -192,8 +192,8 @@ impl Driver {
         let leads_to = |name: &SeedName, addr: SocketAddr| self.resolver.all_of(name).contains(&addr);
         let Some((name, _)) = wait_for_seed_name(&mut self.engine, now, leads_to) else { return false };
         self.addresses.warn(format!(
-            "this member's new address {addr} is that of seed {name}, so it stays out until that changes: if it is to \
-             replace that seed, stop the seed and restart this member"
+            "this member's new address {addr} is that of voter {name}, so it stays out until that changes: if it is to \
+             replace that voter, stop the voter and restart this member"
         ));
         true
     }
@@ -238,7 +238,7 @@ impl Driver {
         let bound = self.transport.endpoint().addr;
         let fits = |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
         let seeds =
-            self.engine.node().seeds().names().iter().map(|name| ("seed", name, self.resolver.all_of(name)));
+            self.engine.node().seeds().names().iter().map(|name| ("voter", name, self.resolver.all_of(name)));
         let hosts = self.engine.setup().replica.as_ref().map(|it| Label::AnyOf(&it.hosts).into_name());
         let listed = hosts.iter().map(|hosts| ("--join", hosts, self.engine.listed()));
         let out_of_reach = seeds.chain(listed).find(|(.., all)| !all.is_empty() && !all.iter().any(fits));

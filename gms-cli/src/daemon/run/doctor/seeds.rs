@@ -191,12 +191,12 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
     }
     let needed = seeds.len() / 2 + 1;
     let counted = if seeds.iter().any(|seed| seed.is_here) { ", counting this host" } else { "" };
-    let what = format!("{up} of {} seeds are up{counted}", seeds.len());
+    let what = format!("{up} of {} voters are up{counted}", seeds.len());
     if up >= needed {
         findings.push(Finding::ok("majority", what));
     } else if seeds.len() - silent < needed {
         // In a cluster that is only starting, the hosts without a member refuse connections.
-        let what = format!("{silent} of {} seeds are down or cut off from this host", seeds.len());
+        let what = format!("{silent} of {} voters are down or cut off from this host", seeds.len());
         let next = "start their machines, or repair the network or the firewall between them";
         findings.push(Finding::new(Grade::Problem, "majority", what, next));
     } else if findings.iter().all(|finding| finding.grade != Grade::Problem) {
