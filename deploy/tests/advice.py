@@ -429,7 +429,7 @@ def lossy_link(lab: Lab) -> None:
     site = Site(lab, "seeds").found()
     for host in HOSTS:
         drop(lab, host, f"{'' if host == 3 else 'ip saddr 10.0.0.3'} numgen random mod 100 < 12")
-    texts = site.watch(dict.fromkeys((1, 3), "^degraded: h3 loses some packets"), 30 * T, 3 * DEADLINE)
+    texts = site.watch(dict.fromkeys((1, 3), "^degraded: h3 loses packets"), 30 * T, 3 * DEADLINE)
     step("check the network and the load of h3", texts[1])
     for host in HOSTS:
         lab.prepare(host, "nft delete table inet wall")

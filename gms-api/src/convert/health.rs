@@ -17,7 +17,7 @@ use super::jobs::{add_lone_candidates, owners_by};
 use super::status::{is_members_only, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
 use super::{damping, outsiders, replicas, variant_name};
-use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
+use crate::health::cluster::{self, BROKEN_LINK_LOSS, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
 use crate::health::flapping;
 use crate::health::replicas::explain_wait;
@@ -39,8 +39,6 @@ const KNOWN_TO_ALL: [&str; 9] = [
 ];
 /// The note of a member that has given up real-time priority. Every member's status shows it.
 pub const PRIORITY_LOWERED: &str = "priority_lowered";
-/// The share of lost packets at which a link can't reliably renew a *lease*, a member's right to run jobs.
-const BROKEN_LINK_LOSS: f64 = 0.4;
 
 /// All that one member knows without asking another.
 #[derive(Debug)]

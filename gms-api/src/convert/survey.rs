@@ -153,7 +153,7 @@ impl Survey {
                 let name = &row.member.name;
                 absent.insert(name);
                 if row.status == MemberStatus::Alive {
-                    let what = format!("{name} has gone silent.");
+                    let what = format!("{name} does not answer {}.", self.by);
                     let next = "check that its host is up and on the network";
                     found.links.push(Warning::new("member_unreachable", what, next).about([name]));
                 }
@@ -231,7 +231,7 @@ impl Survey {
             !can_reply(status, &row.member) || matches!(self.reply_of(&row.member), Some(Reply::Unchecked))
         };
         let next = if unchecked.iter().any(is_unable) {
-            "run gms status there; only members from 0.1.5 on that have the HTTP API answer"
+            "to include a member, let it serve the HTTP API, with gms 0.1.5 or later"
         } else {
             "no report came in time: ask again, or run gms status there"
         };

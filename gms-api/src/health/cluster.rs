@@ -20,6 +20,8 @@ use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, V
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
+/// The share of lost packets at which a link can't reliably renew a *lease*, a member's right to run jobs.
+pub(crate) const BROKEN_LINK_LOSS: f64 = 0.4;
 /// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
 pub const MISSED_FOR: u64 = 3600;
 /// The note on listed addresses at which no replica answers.

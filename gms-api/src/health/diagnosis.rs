@@ -98,6 +98,7 @@ impl Health {
         hosts::unreplaced(facts, &mut grouping);
         hosts::separated(facts, &mut grouping);
         hosts::suspected(facts, &mut grouping);
+        hosts::gray(facts, &mut grouping);
         hosts::bad_links(facts, &mut grouping);
         hosts::closed_protocol(facts, &mut grouping);
         hosts::bad_disks(&mut grouping);
@@ -224,7 +225,9 @@ fn one_host(health: &Health, facts: Option<&Facts<'_>>) -> Vec<String> {
             format!("{jobs} would stop with {host}, unless the clients run elsewhere and know another member")
         }
         (jobs, Some(members)) => {
-            format!("only {host} can run {jobs}, because the clients of {members} all have that host name")
+            format!(
+                "the clients for {jobs} at {members} count as one host, because all have the host name {host}"
+            )
         }
         (jobs, None) => format!("only {host} can run {jobs}"),
     };

@@ -210,7 +210,7 @@ fn advice_quotes_a_name_for_the_shell() {
 fn a_shared_host_name_is_named_as_the_cause() {
     let candidates = ["a", "b"].map(|member| json!({ "name": format!("vm via {member}"), "member": member }));
     let job = json!({ "role": "web", "job": { "only_host": "vm", "candidates": candidates } });
-    let said = "only vm can run web, because the clients of a, b all have that host name";
+    let said = "the clients for web at a, b count as one host, because all have the host name vm";
     assert_eq!(with_roles(view("member"), seeds(), json!([job])).to_diagnosis().one_host, [said]);
 }
 
@@ -281,4 +281,36 @@ fn a_fellow_survivor_is_not_missed() {
     let seeds = json!({ "seeds": [seed("a:1", "does not answer"), seed("b:1", "does not answer"), left] });
     let said = judged(&view("isolated"), &seeds, &json!({})).1.concat();
     assert!(said.contains("Voter b:1") && !said.contains("c:1"), "{said}");
+}
+
+/// The causes of these problems, each a code and its subjects. The member c has that `value` in `field`.
+fn causes_with((field, value): (&str, Value), problems: &[&str]) -> Vec<String> {
+    let problem = |text: &&str| {
+        let (code, about) = text.split_once(' ').unwrap();
+        Warning::new(code, *text, "").about(about.split(' '))
+    };
+    let mut view = view("member");
+    view["members"][2][field] = value;
+    view["warnings"] = json!(Vec::from_iter(problems.iter().map(problem)));
+    with_roles(view, seeds(), json!([])).to_diagnosis().causes.into_iter().map(|it| it.summary).collect()
+}
+
+#[test]
+fn a_gray_host_is_one_cause() {
+    let lossy = ["packet_loss b c", "one_channel a c TCP", "one_channel b c TCP", "member_unreachable c"];
+    assert_eq!(causes_with(("loss_in", json!(0.7)), &lossy), ["c loses packets to or from a, b."]);
+    let deaf = causes_with(("bad_link", json!(true)), &["member_unreachable c"]);
+    assert_eq!(deaf, ["c loses packets to or from a."]);
+    // Mild loss breaks no connection, and a firewall for UDP causes loss itself.
+    for (loss, protocol) in [(0.2, "TCP"), (0.7, "UDP")] {
+        let [one, other] = ["a", "b"].map(|peer| format!("one_channel {peer} c {protocol}"));
+        let causes = causes_with(("loss_in", json!(loss)), &["packet_loss b c", &one, &other]);
+        assert!(causes.contains(&format!("{protocol} does not work between c and a, b.")), "{causes:?}");
+    }
+}
+
+#[test]
+fn a_gray_host_blames_no_peer() {
+    let problems = ["packet_loss a b", "one_channel a c TCP", "member_unreachable b", "member_unreachable c"];
+    assert_eq!(causes_with(("loss_in", json!(0.7)), &problems), ["a loses packets to or from b, c."]);
 }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::{Facts, Grouping, Words, port, span};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
-use crate::{AnswerKind, Seed, Verdict, Warning};
+use crate::{AnswerKind, Seed, Verdict, View, Warning};
 
 const IF_IT_RUNS: &str = "If it runs, gms status there says what keeps it out.";
 const NEEDS_BOTH: &str = "They stay in contact over the other protocol, but a restarted member needs both.";
@@ -205,6 +205,67 @@ pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     });
 }
 
+/// A host loses many packets, or hears nothing. It then also misses surveys, and its TCP connections stall.
+pub(super) fn gray(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let View { me, members, .. } = facts.view;
+    if let Some(host) = common_host(&grouping.find(&["packet_loss"])) {
+        let mut measured = members.iter().filter(|it| host == me || it.name == *host);
+        let loses_many = measured.any(|it| (cluster::BROKEN_LINK_LOSS..1.0).contains(&it.loss_in));
+        let is_often_unheard =
+            grouping.find(&["link_broken", "member_unreachable"]).iter().any(|it| it.concerns(host));
+        // Mild loss breaks no connection.
+        if loses_many || is_often_unheard {
+            add_gray(host, me, grouping);
+        }
+    }
+    for member in members.iter().filter(|it| it.bad_link == Some(true)) {
+        add_gray(&member.name, me, grouping);
+    }
+}
+
+fn add_gray(host: &String, me: &String, grouping: &mut Grouping<'_>) {
+    const SYMPTOMS: [&str; 5] =
+        ["packet_loss", "link_broken", "one_channel", "member_silent", "member_unreachable"];
+    // A firewall for UDP causes loss, and not the reverse.
+    if grouping.find(&["one_channel"]).iter().any(|it| it.concerns(host) && it.concerns("UDP")) {
+        return;
+    }
+    let mut peers = peers_of(host, &grouping.find(&["packet_loss", "link_broken"]));
+    // A deaf host's own packets all arrive, so only our link tests show its fault.
+    if peers.is_empty() {
+        peers.insert(me.clone());
+    }
+    grouping.add(loses_packets(host, &some(peers.into_iter())), |it| {
+        let is_lost_reply = host == me && it.is(&["member_unreachable"]);
+        is_lost_reply || (it.is(&SYMPTOMS) && it.concerns(host))
+    });
+}
+
+fn loses_packets(host: &str, peers: &str) -> Words {
+    (
+        format!("{host} loses packets to or from {peers}."),
+        Vec::new(),
+        format!("check the network and the load of {host}; gms doctor there tests its links"),
+    )
+}
+
+/// Returns the other ends of those `links` that end at `host`.
+fn peers_of(host: &String, links: &[&Warning]) -> BTreeSet<String> {
+    let own = links.iter().filter_map(|it| it.about.get(..2)).filter(|ends| ends.contains(host));
+    own.flatten().filter(|end| *end != host).cloned().collect()
+}
+
+/// Returns the host with the most bad links, if it has at least two.
+fn common_host<'a>(links: &[&'a Warning]) -> Option<&'a String> {
+    let hosts: BTreeSet<_> = links.iter().flat_map(|it| it.about.iter().take(2)).collect();
+    let count = |host: &String| peers_of(host, links).len();
+    let worst = hosts.iter().copied().max_by_key(|host| count(host))?;
+    let most = count(worst);
+    // If another host has as many, neither is the likelier cause.
+    let has_rival = hosts.iter().any(|other| *other != worst && count(other) == most);
+    (most > 1 && !has_rival).then_some(worst)
+}
+
 /// Several links fail in the same way. The host that they share is the likely cause.
 pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     for (code, protocol) in [
@@ -217,24 +278,11 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         let is_alike = |it: &Warning| {
             it.kind == code && it.about.len() >= 2 && it.about.get(2).map(String::as_str) == protocol
         };
-        let links: Vec<_> =
-            grouping.find(&[code]).into_iter().filter(|it| is_alike(it)).map(|it| &it.about[..2]).collect();
-        let peers_of = |host: &String| {
-            let ends = links.iter().filter(|ends| ends.contains(host)).copied().flatten();
-            ends.filter(|it| *it != host).cloned().collect::<BTreeSet<_>>()
-        };
-        // Blame the host with the most bad links, if it has at least two.
-        let hosts = links.iter().copied().flatten().map(|host| (host, peers_of(host)));
-        let Some((host, peers)) = hosts.max_by_key(|(_, peers)| peers.len()).filter(|(_, it)| it.len() > 1)
-        else {
-            continue;
-        };
-        // If another host has as many bad links, neither is the likelier cause.
-        if links.iter().copied().flatten().any(|other| other != host && peers_of(other).len() == peers.len())
-        {
-            continue;
-        }
-        let (Some(member), peers) = (facts.member(host), some(peers.into_iter())) else { continue };
+        let mut links = grouping.find(&[code]);
+        links.retain(|it| is_alike(it));
+        let Some(host) = common_host(&links) else { continue };
+        let Some(member) = facts.member(host) else { continue };
+        let peers = some(peers_of(host, &links).into_iter());
         let words = match protocol {
             Some(protocol) => (
                 format!("{protocol} does not work between {host} and {peers}."),
@@ -244,14 +292,7 @@ pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
                     port(&member.addr)
                 ),
             ),
-            None => (
-                format!(
-                    "{host} loses {} packets to or from {peers}.",
-                    if code == "link_broken" { "many or all" } else { "some" }
-                ),
-                Vec::new(),
-                format!("check the network and the load of {host}; gms doctor there tests its links"),
-            ),
+            None => loses_packets(host, &peers),
         };
         grouping.add(words, |it| is_alike(it) && it.concerns(host));
     }
