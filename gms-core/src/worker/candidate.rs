@@ -30,6 +30,8 @@ const CRONTAB_PAUSE: Duration = Duration::from_secs(1);
 const LEAVE_MAX: Duration = Duration::from_millis(500);
 /// How many logged warnings a job remembers, for each of its members.
 const WARNED_MAX: usize = 16;
+/// How long a member may be unavailable after a drain, before that gets a warning.
+const RESTART_MAX: Duration = Duration::from_secs(30);
 
 /// One job as a candidate for its role, the name that the cluster gives to one owner at a time.
 #[derive(Debug, Default)]
@@ -49,12 +51,20 @@ pub(super) struct Claimant {
     obstacle: Option<Obstacle>,
     /// The warnings that were logged since a member last reported no trouble.
     warned: BTreeSet<String>,
+    drain: Option<Drain>,
     /// The claims that are being closed, each with its last turn.
     closing: Vec<(ClaimId, Option<LostTurn>)>,
     lost_turn: Option<LostTurn>,
     is_releasing: bool,
     /// Since when the job has only been waiting to deliver its last result.
     delivers_since: Option<Timestamp>,
+}
+
+/// The last news of a member that drains, as it does before each planned stop.
+#[derive(Clone, Copy, Debug)]
+struct Drain {
+    member: usize,
+    seen_at: Timestamp,
 }
 
 /// A turn whose work has stopped, but whose member may never report that to the cluster.
@@ -72,6 +82,7 @@ struct LostTurn {
 impl Claimant {
     /// Opens a claim if it has none, and sends what is due.
     pub(super) fn advance(&mut self, cx: &mut Context, spec: &JobSpec, report: Option<Report>) {
+        self.follow_drain(cx.now);
         if self.moves_at_start > 0
             && self.claim.as_ref().is_some_and(|it| !it.is_queued() || it.obstacle().reason == Reason::Held)
         {
@@ -214,7 +225,9 @@ impl Claimant {
         let is_trouble = match obstacle.reason {
             Reason::Conflict => true,
             // The crontab's own claim warns once for all its jobs.
-            Reason::Unavailable | Reason::Draining => !spec.is_in_crontab,
+            Reason::Unavailable | Reason::Draining if spec.is_in_crontab => false,
+            // A user waits for a lock, and wants to know why.
+            Reason::Unavailable | Reason::Draining => spec.lock().is_some() || !self.is_maintenance(cx),
             // A rejection by the last address is reported as an error instead.
             Reason::Denied | Reason::Unsupported => !spec.is_in_crontab && self.member + 1 < cx.members.len(),
             _ => false,
@@ -226,6 +239,22 @@ impl Claimant {
             self.warned.clear();
         }
         self.obstacle = Some(obstacle);
+    }
+
+    /// Notes whether the claim's member drains, or works again.
+    fn follow_drain(&mut self, now: Timestamp) {
+        let Some(claim) = &self.claim else { return };
+        match claim.obstacle().reason {
+            Reason::Draining => self.drain = Some(Drain { member: claim.member, seen_at: now }),
+            Reason::Unavailable => {}
+            _ => self.drain = None,
+        }
+    }
+
+    /// Whether the current member drains, or may be restarting after that.
+    fn is_maintenance(&self, cx: &mut Context) -> bool {
+        let Some(drain) = self.drain.filter(|it| it.member == self.member) else { return false };
+        !cx.is_due(drain.seen_at + RESTART_MAX)
     }
 
     /// Remembers a warning, and returns whether it is new.

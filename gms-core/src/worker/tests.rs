@@ -30,6 +30,7 @@ struct Bench {
     requests: Vec<Request>,
     /// All but the log.
     outputs: Vec<JobOutput>,
+    log: Vec<Event>,
 }
 
 /// Answers the oldest request that matches, and returns it.
@@ -51,7 +52,13 @@ macro_rules! asks {
 
 impl Bench {
     fn new(members: Members) -> Self {
-        Self { worker: Worker::new(members), now: Timestamp::ZERO, requests: Vec::new(), outputs: Vec::new() }
+        Self {
+            worker: Worker::new(members),
+            now: Timestamp::ZERO,
+            requests: Vec::new(),
+            outputs: Vec::new(),
+            log: Vec::new(),
+        }
     }
 
     fn client(uses_sessions: bool) -> Self {
@@ -81,7 +88,7 @@ impl Bench {
         while let Some(output) = self.worker.poll_output() {
             match output {
                 Output::Request(request) => self.requests.push(request),
-                Output::Job(_, JobOutput::Log(_)) => {}
+                Output::Job(_, JobOutput::Log(event)) => self.log.push(event),
                 Output::Job(_, output) => self.outputs.push(output),
             }
         }
@@ -452,4 +459,27 @@ fn a_starting_cluster_is_searched_only_once() {
         answer!(bench, Call::Watch(..), Ok(Answer::Status(Status { version, obstacle, ..status(None) })));
     }
     assert!(asks!(bench, Call::Close(_)), "the next start may be that of one member");
+}
+
+#[test]
+fn a_members_deploy_warns_only_if_it_lasts() {
+    for is_planned in [true, false] {
+        let mut bench = Bench::new(Members::Remote { count: 1, open_timeout: T, uses_sessions: false });
+        bench.open(JOB, JobKind::Service, status(None));
+        bench.pass(T / 4);
+        if is_planned {
+            let obstacle = Some(Obstacle::new(Reason::Draining, "it drains"));
+            answer!(
+                bench,
+                Call::Renew(..),
+                Ok(Answer::Status(Status { version: 2, obstacle, ..status(None) }))
+            );
+            bench.pass(T / 4);
+        }
+        answer!(bench, Call::Renew(..), fails(Reason::Unavailable));
+        assert_eq!(bench.log.is_empty(), is_planned, "{:?}", bench.log);
+        bench.pass(Duration::from_secs(30));
+        answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+        assert_eq!(bench.log, [Event::StillWaiting("no".into())]);
+    }
 }

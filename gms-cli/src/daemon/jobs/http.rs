@@ -29,7 +29,7 @@ use crate::args::{At, Secret};
 use crate::daemon::guard::Watches;
 use crate::exit::Failure;
 use crate::remote;
-use answers::{drop_newest_field, obstacle, released, status};
+use answers::{drop_newest_field, obstacle, released, shows_drain, status};
 
 /// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
@@ -60,6 +60,8 @@ struct State {
     is_local: bool,
     /// When the member last answered any call.
     answered_at: Timestamp,
+    /// Whether the log has told the member's present drain.
+    drains: bool,
     claims: BTreeMap<ClaimId, RemoteClaim>,
     /// The reverse of `claims`: from the member's id of a claim to the worker's.
     ids: BTreeMap<String, ClaimId>,
@@ -116,6 +118,7 @@ impl Remote {
                 client,
                 is_local: address.starts_with("unix:"),
                 answered_at: Timestamp::ZERO,
+                drains: false,
                 claims: BTreeMap::new(),
                 ids: BTreeMap::new(),
                 session: Session::default(),
@@ -142,6 +145,12 @@ impl Remote {
             let mut state = member.state();
             if !answer.as_ref().is_err_and(|error| error.reason == Reason::Unavailable) {
                 state.answered_at = clock::now();
+            }
+            if let Some(drains) = answer.as_ref().ok().and_then(shows_drain) {
+                if drains && !state.drains {
+                    tracing::info!("the member at {} drains, so it takes no jobs", member.address);
+                }
+                state.drains = drains;
             }
             if let Some(names) = closed.and_then(|claim| state.claims.remove(&claim)) {
                 state.ids.remove(&names.id);

@@ -37,6 +37,17 @@ pub(super) fn status(claim: Claim) -> Status {
     Status { version: claim.version, member_timeout, turn: turn.map(Box::new), obstacle }
 }
 
+/// Whether the member drains. Only a claim without a turn shows that.
+pub(super) fn shows_drain(answer: &Answer) -> Option<bool> {
+    let waits = |status: &&Status| status.turn.is_none();
+    let status = match answer {
+        Answer::Status(status) => Some(status).filter(waits),
+        Answer::Renewed(renewed) => renewed.claims.iter().flat_map(|(_, status)| status).find(waits),
+        Answer::Done => None,
+    }?;
+    Some(status.obstacle.as_ref().is_some_and(|it| it.reason == Reason::Draining))
+}
+
 /// Converts the response to a release. A restarted member does not know the claim, and has released nothing.
 pub(super) fn released(answer: Result<Released, Error>) -> Result<Answer, Obstacle> {
     match answer.map_err(obstacle)?.unknown_claim {
