@@ -1,5 +1,5 @@
-//! `gms drain`: makes a member hand its jobs, locks and shards (its *roles*) to others, as before
-//! maintenance.
+//! `gms drain`: takes a member out of service, as before maintenance. It hands its jobs, locks and
+//! shards (its *roles*) to others.
 //!
 //! With `--wait`, it polls until the member owns none.
 
@@ -22,10 +22,12 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
     let name = remote::writer(&args.member.at, &args.member.secret)?.ask(Client::drain)?.member;
     if args.wait {
         wait(&name, &args.member.at)?;
-        output::one_line(&format!("{name} has no work left, and gets none until gms undrain or a restart"))?;
+        output::one_line(&format!(
+            "{name} has no work left, and gets no requests or new work until gms undrain or a restart"
+        ))?;
     } else {
         output::one_line(&format!(
-            "{name} hands its jobs over and gets no new ones; gms jobs shows who has them"
+            "{name} drains, so it gets no requests or new work until gms undrain or a restart"
         ))?;
     }
     Ok(Code::Success)

@@ -13,7 +13,7 @@ use crate::{output, remote};
 /// `gms undrain`: lets a member own *roles* (jobs, locks and shards) again.
 pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
     let name = remote::writer(&args.at, &args.secret)?.ask(Client::undrain)?.member;
-    output::one_line(&format!("{name} can have roles again"))?;
+    output::one_line(&format!("{name} no longer drains"))?;
     Ok(Code::Success)
 }
 

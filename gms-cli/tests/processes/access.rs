@@ -169,7 +169,7 @@ fn only_operators_command_jobs_and_read_their_output() {
         refuses 'is the job of the user gms-job' other gms lead its --at 127.0.0.1:7780 -- true
         refuses 'only operators' job gms roles pause its
         refuses 'exited with 3' admin gms roles run its --wait
-        says 'hands its jobs over' admin gms drain
+        says 'gets no requests' admin gms drain
         soon trouble cat /run/out/notice
         says 'on a as gms-job' admin gms roles logs its
         refuses 'only operators' job gms roles logs its
@@ -219,7 +219,7 @@ fn commands_find_the_packages_settings_and_socket() {
             says healthy $user gms status
             says joined $user gms events --last 9
             says mine $user gms lock free echo mine
-            says 'can have roles' $user gms undrain
+            says 'no longer drains' $user gms undrain
         done
         refuses 'no member answers' gms members --at 127.0.0.1:7780
 

@@ -39,5 +39,5 @@ fn a_refused_write_goes_to_the_socket_of_the_same_member() {
         gms lock x --at {b} true
         gms drain --at {b}"
     );
-    with_own_mounts(&host, &script, "b hands its jobs over");
+    with_own_mounts(&host, &script, "b drains, so");
 }
