@@ -3,6 +3,7 @@
 //! The API calls a job a *role*.
 
 use std::collections::BTreeSet;
+use std::io::IsTerminal as _;
 
 use gms_api::client::{Error, ErrorKind};
 use gms_api::{Absence, History, PastView};
@@ -46,7 +47,8 @@ fn is_unknown(error: &Error) -> bool {
 pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     let History { mut views, absences, .. } =
         remote::reader(&args.at)?.ask(async |client| client.history(VIEWS, 0).await)?;
-    if !args.json {
+    // A script gets every change.
+    if !args.json && std::io::stdout().is_terminal() {
         drop_good_starts(&mut views);
     }
     views.retain(|view| {
@@ -96,4 +98,20 @@ fn with_absences<'a>(views: &'a [PastView], absences: &'a [Absence]) -> Vec<Entr
         }
     }
     entries
+}
+
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::sample;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_first_passed_check_is_dropped() {
+        let check = |passes| json!({ "retagged": [{ "member": "a", "check_passes": passes }] });
+        let mut views = [json!({ "joined": ["a"] }), check(true), check(false), check(true)].map(sample);
+        drop_good_starts(&mut views);
+        assert_eq!(views.map(|it| it.changes.retagged.len()), [0, 0, 1, 1]);
+    }
 }

@@ -67,7 +67,7 @@ fn a_start_a_deploy_and_a_scale_down_are_no_news() {
     (0..4).for_each(|n| site.deploy(n));
     site.first_line("why m2", "m2 serves. It is a member again, since view");
     let history = stdout(&mut site.ask(1, "history"));
-    assert!(!history.contains("out of service") && !history.contains("m3 passes"), "{history}");
+    assert!(!history.contains("out of service") && history.contains("m3 passes"), "{history}");
     stdout(&mut site.ask(3, "drain"));
     site.first_line("why m3", "m3 does not serve: it has been draining for T.");
     site.hosts.dir.wait_for("log0", "m3 drains");

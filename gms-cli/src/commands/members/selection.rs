@@ -137,6 +137,16 @@ mod tests {
     }
 
     #[test]
+    fn a_stale_list_is_filtered_as_printed() {
+        let peer = json!({ "name": "peer", "status": "alive", "quiet": false, "silent_for_ms": 9000 });
+        let view = sample(json!({ "state": "isolated", "stale": true, "members": [peer] }));
+        let lists_peer = |flags| super::super::text(&args(flags), &view).unwrap().contains("peer");
+        assert!(lists_peer("--status quiet"));
+        // A script that evicts quiet members must not get all of them from a cut-off host.
+        assert!(!lists_peer("--status quiet --json"));
+    }
+
+    #[test]
     fn quietness_alone_never_empties_a_list() {
         let flags = "--tag role=web --skip-quiet";
         assert_eq!(selected(flags, "ABCd", "ab"), "ab");
