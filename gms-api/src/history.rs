@@ -200,6 +200,9 @@ pub struct StoryLine {
     pub at: String,
     /// What happened.
     pub text: String,
+    /// True for a step that explains nothing. `gms why` prints those only with `--json`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routine: Option<bool>,
 }
 
 /// What happened to a job, as `gms why` shows it.

@@ -212,7 +212,7 @@ impl Evidence {
         let mut parts = Vec::new();
         for a in &self.accusations {
             parts.push(format!(
-                "accused by {} ({}, last heard {} before)",
+                "reported by {} ({}, last heard {} before)",
                 name_of(&a.by),
                 a.reason,
                 rounded(a.silent_for)
@@ -239,8 +239,8 @@ impl Evidence {
         for report in &self.verifiers {
             let by = name_of(&report.by);
             match report.finding {
-                Some(Finding::Other(_)) => parts.push(format!("{by} looked: another process answered")),
-                Some(finding) => parts.push(format!("{by} looked: {finding}")),
+                Some(Finding::Other(_)) => parts.push(format!("{by} probed it: another process answered")),
+                Some(finding) => parts.push(format!("{by} probed it: {finding}")),
                 // A verifier starts after the checker, so its report of silence is usually too late.
                 None => {}
             }
@@ -258,7 +258,8 @@ fn rounded(span: Duration) -> String {
     if span.as_secs() == 0 {
         format!("{} ms", span.as_millis())
     } else {
-        format!("{:.1} s", span.as_secs_f64())
+        // `gms why` has only whole milliseconds, and must show the same figure.
+        format!("{:.1} s", span.as_millis() as f64 / 1e3)
     }
 }
 
@@ -287,7 +288,7 @@ mod tests {
             sentence.split("; ").find(|part| part.starts_with("m2")).map(str::to_owned)
         };
         let looked = said(Some(Finding::Refused), Verdict::Gone);
-        assert_eq!(looked.as_deref(), Some("m2 looked: refused"));
+        assert_eq!(looked.as_deref(), Some("m2 probed it: refused"));
         assert_eq!([said(None, Verdict::Gone), said(None, Verdict::Silent)], [None, None]);
     }
 
@@ -305,8 +306,13 @@ mod tests {
         found.probe = Some(ProbeOutcome::Other(id(9)));
         let said = found.sentence(&|_| "m".into());
         assert!(
-            said.contains("connection reached another process; m looked: another process answered"),
+            said.contains("connection reached another process; m probed it: another process answered"),
             "{said}"
         );
+    }
+
+    #[test]
+    fn times_are_rounded_as_in_gms_why() {
+        assert_eq!(rounded(Duration::from_micros(1_250_400)), "1.2 s");
     }
 }

@@ -135,7 +135,7 @@ impl Recorder {
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
             }
-            EventKind::Waiting { advice, refusal, .. } => {
+            EventKind::Waiting { advice, refusal, routine, .. } => {
                 if let Some(hint) = gms_core::internal::peer_report(&self.gms).join_hint {
                     *advice = hint.to_string();
                 }
@@ -146,8 +146,10 @@ impl Recorder {
                     // The sentence shows a refusal in place of the advice.
                     refusal.iter_mut().for_each(|why| why.push_str(&format!("; {blocked}")));
                     *advice = blocked;
+                    *routine = None;
                 }
                 if let Some(hint) = gms_core::internal::peer_report(&self.gms).advertise_hint {
+                    *routine = None;
                     *advice = hint.advice_or(advice);
                     refusal.iter_mut().for_each(|why| *why = hint.advice_or(why));
                 }

@@ -82,11 +82,13 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
             refusal: refusal.as_ref().map(ToString::to_string),
             unreachable: refusal.as_ref().and_then(unreachable_address),
             advice: advice(seeds),
+            routine: is_outdated(refusal.as_ref(), seeds).then_some(true),
         },
         Core::JoinerRefused { joiner, address, reason } => Kind::JoinerRefused {
             member: name(joiner),
             addr: address.to_string(),
             reason: reason.to_string(),
+            routine: (*reason == JoinRefusal::Isolated).then_some(true),
         },
         Core::SeedMisfit { seed, answer } => Kind::SeedMisfit(reply(seed, answer)),
         Core::AddressChanged { from, to, .. } => {
@@ -296,6 +298,12 @@ fn name(member: &Subject) -> String {
 
 fn word<W: for<'a> From<&'a str>>(shown: impl ToString) -> W {
     shown.to_string().as_str().into()
+}
+
+/// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
+fn is_outdated(refusal: Option<&JoinRefusal>, seeds: &[(SeedName, SeedAnswer)]) -> bool {
+    let cluster_works = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Coordinator(_)));
+    refusal == Some(&JoinRefusal::Isolated) && cluster_works
 }
 
 fn unreachable_address(refusal: &JoinRefusal) -> Option<String> {

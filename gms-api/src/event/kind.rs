@@ -50,6 +50,9 @@ pub enum EventKind {
         unreachable: Option<String>,
         /// What to do.
         advice: String,
+        /// True if the cluster refused for want of a majority that it has by now.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        routine: Option<bool>,
     },
     /// The member is in the cluster.
     Joined(ViewSummary),
@@ -131,6 +134,9 @@ pub enum EventKind {
         addr: String,
         /// Why, for people.
         reason: String,
+        /// True if the coordinator only lacked a majority, as each new cluster does for a moment.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        routine: Option<bool>,
     },
     /// This host has another address, so the member joins under a new id. If it was in a view,
     /// `excluded` follows.

@@ -1,6 +1,5 @@
 //! One sentence for each event.
 
-use gms_core::event::JoinRefusal;
 use gms_core::internal;
 use gms_core::roles::label;
 
@@ -47,7 +46,9 @@ impl EventKind {
                 };
                 format!("excluded: not in view {view}; {why}")
             }
-            Self::JoinerRefused { member, addr, reason } => format!("refused {member} at {addr}: {reason}"),
+            Self::JoinerRefused { member, addr, reason, .. } => {
+                format!("refused {member} at {addr}: {reason}")
+            }
             Self::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
             Self::ClockDiffers { seed, by_ms } => clock_differs(seed, *by_ms),
             Self::SeedMisfit(reply) => internal::misfit(&reply.seed, &reply.answer),
@@ -83,8 +84,8 @@ impl EventKind {
 
 /// Whether the member has turned a joiner away only because it lacks a majority itself. People need
 /// not read that: each new cluster does it for a moment, and a lasting isolation has its own event.
-pub fn is_passing_refusal(event: &EventKind) -> bool {
-    matches!(event, EventKind::JoinerRefused { reason, .. } if *reason == JoinRefusal::Isolated.to_string())
+pub const fn is_passing_refusal(event: &EventKind) -> bool {
+    matches!(event, EventKind::JoinerRefused { routine: Some(true), .. })
 }
 
 /// Escapes control characters, because names and reasons come from other hosts.
@@ -182,7 +183,7 @@ pub const fn excluded(cause: &ExclusionCause) -> &'static str {
     match cause {
         ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
         ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
-        ExclusionCause::OtherCluster => "the voters have another cluster",
+        ExclusionCause::OtherCluster => "another cluster took over",
         ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",
         _ => "it missed the view that removed it, or its address changed",

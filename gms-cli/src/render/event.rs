@@ -1,8 +1,7 @@
 //! One readable line per event.
 
 use gms_api::internal::is_passing_refusal;
-use gms_api::{CRONTAB_PREFIX, Event, EventKind as Kind, SeedReply};
-use gms_core::event::JoinRefusal;
+use gms_api::{CRONTAB_PREFIX, Event, EventKind as Kind};
 
 use super::{Paint, Tone};
 
@@ -21,11 +20,21 @@ pub(crate) fn keep_news(kind: &mut Kind) -> bool {
     !changes.is_routine()
 }
 
+/// Removes from the first view of the member `me` what its event `joined` or `rejoined` has just said.
+pub(crate) fn drop_own_join(kind: &mut Kind, me: &str) {
+    if let Kind::ViewInstalled { changes, .. } = kind
+        && changes.joined.iter().any(|name| name == me)
+    {
+        let joined = std::mem::take(&mut changes.joined);
+        changes.gone.retain(|name| !joined.contains(name));
+    }
+}
+
 /// The event's colour: good, bad, a warning or plain.
 pub(crate) fn event_tone(event: &Event) -> Tone {
     match &event.kind {
         kind if is_passing_refusal(kind) => Tone::Plain,
-        Kind::Waiting { seeds, refusal: Some(refusal), .. } if is_outdated(refusal, seeds) => Tone::Plain,
+        Kind::Waiting { routine: Some(true), .. } => Tone::Plain,
         // Most members learn of a death only from this event.
         Kind::ViewInstalled { changes, .. } if !changes.crashed.is_empty() => Tone::Warn,
         Kind::Waiting { .. }
@@ -61,29 +70,19 @@ pub(crate) fn event_tone(event: &Event) -> Tone {
     }
 }
 
-/// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
-fn is_outdated(refusal: &str, seeds: &[SeedReply]) -> bool {
-    let works = |seed: &SeedReply| seed.answer.starts_with("is in a cluster with coordinator");
-    refusal == JoinRefusal::Isolated.to_string() && seeds.iter().any(works)
-}
-
 #[cfg(test)]
 mod tests {
     use gms_api::testing::sample;
-    use gms_core::event::SeedAnswer;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_new_clusters_refusal_is_no_warning() {
-        let refusal = JoinRefusal::Isolated.to_string();
-        let mut refused: Event = sample(json!({ "event": "joiner_refused", "reason": refusal }));
+        let mut refused: Event = sample(json!({ "event": "joiner_refused", "routine": true }));
         assert!(!keep_news(&mut refused.kind));
-        let working = SeedAnswer::Coordinator(([10, 0, 0, 1], 7790).into());
-        for (answer, tone) in [(working, Tone::Plain), (SeedAnswer::Isolated, Tone::Warn)] {
-            let seeds = json!([{ "seed": "a:1", "answer": answer.to_string() }]);
-            let waiting = sample(json!({ "event": "waiting", "refusal": refusal, "seeds": seeds }));
+        for (routine, tone) in [(Some(true), Tone::Plain), (None, Tone::Warn)] {
+            let waiting = sample(json!({ "event": "waiting", "routine": routine }));
             assert_eq!(event_tone(&waiting), tone);
         }
     }

@@ -15,7 +15,7 @@ use anstyle::{AnsiColor, Style};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use event::{event_line, event_tone, keep_news};
+pub(crate) use event::{drop_own_join, event_line, event_tone, keep_news};
 pub(crate) use health::{grade_word, health_details, health_text, outage_text};
 pub(crate) use jobs::{job_text, jobs_table, roles_table, top_rows};
 pub(crate) use label::step_sentence;

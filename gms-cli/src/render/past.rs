@@ -7,15 +7,15 @@ use super::Paint;
 /// What happened to a member.
 pub(crate) fn story_text(story: &Story, paint: Paint) -> String {
     let mut lines = story.story.clone();
-    // Nearly every verdict comes before the answer of a second prober. Only JSON keeps that line.
-    lines.retain(|line| !line.text.ends_with("had not answered by then."));
+    lines.retain(|line| line.routine != Some(true));
     for absence in &story.absences {
         let mut line = StoryLine::default();
         let at = absence
             .at
             .parse::<jiff::Timestamp>()
             .map_or_else(|_| absence.at.clone(), |at| format!("{at:.3}"));
-        (line.at, line.text) = (at, absence.text.clone());
+        line.at = at;
+        line.text.clone_from(&absence.text);
         let place = lines.iter().position(|it| it.at > line.at).unwrap_or(lines.len());
         lines.insert(place, line);
     }

@@ -80,10 +80,12 @@ impl MemberLog {
     fn log_view(&mut self, event: &Event, change: &ViewChange, member: &str) {
         // The event `Joined` has told the first view.
         let Some(before) = self.view.replace(Arc::clone(&change.view)) else { return };
-        let has_departures = change.departed().next().is_some();
+        // So has `Rejoined`, whose view lists everybody as joined, and our former self as gone.
+        let has_joiners = !change.joined.is_empty() && change.joined.len() < change.view.len();
+        let has_departures = change.departed().any(|it| it.name != member);
         if !change.crashed.is_empty() {
             tracing::warn!(target: "gms::event", member, "{event}");
-        } else if has_departures || !change.joined.is_empty() {
+        } else if has_departures || has_joiners {
             tracing::info!(target: "gms::event", member, "{event}");
         }
         for new in change.view.records_apart_from(&before) {

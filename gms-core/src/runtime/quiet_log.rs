@@ -168,7 +168,8 @@ impl QuietLog {
                 continue;
             }
             let flaps = self.flaps.entry(peer.name.clone()).or_default();
-            (flaps.count, flaps.last) = (flaps.count.saturating_add(1), now);
+            flaps.count = flaps.count.saturating_add(1);
+            flaps.last = now;
             let start = if flaps.count > FLAPS_LOGGED { Start::Withheld } else { Start::Due };
             if start == Start::Withheld {
                 flaps.withheld += 1;
@@ -194,21 +195,31 @@ impl QuietLog {
     /// Returns one line for each kind of start, and one for each kind of end.
     fn report(&mut self, now: Timestamp) -> Vec<Line> {
         let mut ended = std::mem::take(&mut self.ended);
+        let mut lines = Vec::new();
+        // These were over before their start was due, so one line tells both.
+        let short =
+            Vec::from_iter(ended.extract_if(.., |(it, end, _)| it.start == Start::Due && *end == End::Heard));
+        if let Some(longest) = short.iter().map(|(.., lasted)| *lasted).max() {
+            let silences = Vec::from_iter(short.iter().map(|(silence, ..)| silence));
+            let peers = with_addresses(&silences);
+            let bound = if short.len() > 1 { "up to " } else { "" };
+            let note = self.flap_note(&silences);
+            lines.push(Line::Warn(format!(
+                "{peers} went quiet and out of service for {bound}{}{note}",
+                span(longest)
+            )));
+        }
         let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
         let (gray, started): (Vec<_>, Vec<_>) =
             all.filter(|it| it.start == Start::Due).partition(|it| it.is_gray);
-        let mut lines = Vec::new();
         if let Some(first) = started.iter().map(|it| it.since).min() {
-            let peers =
-                some(started.iter().map(|it| format!("{} ({})", it.peer.name, it.peer.endpoint.addr)));
-            let flaps =
-                |it: &&Silence| self.flaps.get(&it.peer.name).is_some_and(|it| it.count >= FLAPS_LOGGED);
-            let note = if started.iter().any(flaps) { "; further repeats will be summarised" } else { "" };
+            let peers = with_addresses(&started);
+            let note = self.flap_note(&started);
             let ago = span(now.since(first));
             lines.push(Line::Warn(format!("{peers} went quiet and out of service {ago} ago{note}")));
         }
         if !gray.is_empty() {
-            let peers = some(gray.iter().map(|it| format!("{} ({})", it.peer.name, it.peer.endpoint.addr)));
+            let peers = with_addresses(&gray);
             lines.push(Line::Warn(format!(
                 "{peers} went out of service: the link to this member loses too many packets"
             )));
@@ -217,19 +228,30 @@ impl QuietLog {
         ended.retain(|(it, ..)| self.open.get(&it.peer.id).is_none_or(|again| again.start != Start::Due));
         for (end, verb, note) in [
             (End::Heard, "answered again", ""),
-            (End::Cleared, "went back into service", ": the link is good again, or no worse than most"),
+            (End::Cleared, "came back", ": the link is good again, or no worse than most"),
             (End::Rejoined, "joined again", ""),
             (End::Removed, "dropped off the list", ""),
-            (End::Distrusted, "went back into service", ": this member hears nobody, so it may be cut off"),
+            (End::Distrusted, "came back", ": this member hears nobody, so it may be cut off"),
         ] {
             let alike: Vec<_> = ended.iter().filter(|(_, how, _)| *how == end).collect();
             let Some(longest) = alike.iter().map(|(.., lasted)| *lasted).max() else { continue };
             let peers = some(alike.iter().map(|(it, ..)| it.peer.name.clone()));
-            let (bound, lasted) = (if alike.len() > 1 { "up to " } else { "" }, span(longest));
-            lines.push(Line::Info(format!("{peers} {verb} after being quiet for {bound}{lasted}{note}")));
+            let bound = if alike.len() > 1 { "up to " } else { "" };
+            let lasted = span(longest);
+            lines.push(Line::Info(format!("{peers} {verb} after {bound}{lasted} out of service{note}")));
         }
         self.open.values_mut().filter(|it| it.start == Start::Due).for_each(|it| it.start = Start::Logged);
         lines
+    }
+
+    /// Announces the summary, if one of these peers gets no further line of its own.
+    fn flap_note(&self, silences: &[&Silence]) -> String {
+        let mut flaps = silences.iter().filter_map(|it| self.flaps.get(&it.peer.name));
+        if flaps.any(|it| it.count >= FLAPS_LOGGED) {
+            format!("; any repeats get one line every {}", span(FLAP_PERIOD))
+        } else {
+            String::new()
+        }
     }
 
     /// Returns one line for the warnings of all flapping peers.
@@ -260,6 +282,10 @@ fn log(line: Line) {
         Line::Warn(text) => tracing::warn!(target: "gms::quiet", "{}", gms_text::escape(&text)),
         Line::Info(text) => tracing::info!(target: "gms::quiet", "{}", gms_text::escape(&text)),
     }
+}
+
+fn with_addresses(silences: &[&Silence]) -> String {
+    some(silences.iter().map(|it| format!("{} ({})", it.peer.name, it.peer.endpoint.addr)))
 }
 
 /// Lists the first few distinct peers, and counts the rest.
@@ -334,8 +360,8 @@ mod tests {
         (test.view, test.distrusted) = (leave(&test.view, &[8]).0, vec![id(7)]);
         assert!(test.step(2000, &[]).is_empty());
         let lines = test.step(3000, &[]);
-        assert_eq!(lines[0], "m2, m3, m4, m5, m6 answered again after being quiet for up to 2.0 s");
-        assert!(lines[1].starts_with("m8 dropped off") && lines[2].starts_with("m7 went back"), "{lines:?}");
+        assert_eq!(lines[0], "m2, m3, m4, m5, m6 answered again after up to 2.0 s out of service");
+        assert!(lines[1].starts_with("m8 dropped off") && lines[2].starts_with("m7 came back"), "{lines:?}");
     }
 
     #[test]
@@ -344,6 +370,7 @@ mod tests {
         let lines: Vec<_> =
             (0..400).flat_map(|n| test.step(n * 1000, if n % 4 < 2 { &[2] } else { &[] })).collect();
         assert_eq!(lines.len(), 8, "{lines:#?}");
+        assert!(lines[4].ends_with("; any repeats get one line every 5 min"), "{lines:#?}");
         assert_eq!(lines[6], "m2 went quiet 76 more times within 5 min; still quiet: m2");
         test.step(400_000, &[3]);
         assert!(test.step(401_000, &[3])[0].starts_with("m3 ("));
@@ -368,7 +395,7 @@ mod tests {
         assert!(test.step(20_000, &[2]).is_empty() && test.step(25_000, &[2]).is_empty());
         test.gray.clear();
         test.step(30_000, &[]);
-        assert!(test.step(31_000, &[])[0].starts_with("m2 went back into service after being quiet for 14"));
+        assert!(test.step(31_000, &[])[0].starts_with("m2 came back after 14"));
     }
 
     #[test]
@@ -379,7 +406,7 @@ mod tests {
         }
         test.view = leave(&test.view, &[2]).0;
         test.step(18_000, &[]);
-        assert_eq!(test.step(19_000, &[]), ["m2 dropped off the list after being quiet for 2.0 s"]);
+        assert_eq!(test.step(19_000, &[]), ["m2 dropped off the list after 2.0 s out of service"]);
     }
 
     #[test]
@@ -411,5 +438,14 @@ mod tests {
         let mut test = Test::new(3);
         test.state = State::Leaving;
         assert!(test.step(0, &[2]).is_empty() && test.step(5000, &[2]).is_empty());
+    }
+
+    #[test]
+    fn a_short_silence_has_one_length() {
+        let mut test = Test::new(3);
+        test.step(0, &[2]);
+        test.step(13, &[]);
+        let line = format!("m2 ({}) went quiet and out of service for 13 ms", addr(2));
+        assert_eq!(test.step(1100, &[]), [line]);
     }
 }

@@ -204,16 +204,21 @@ impl Absences {
     pub(super) fn summary(&self, name: &str) -> String {
         let Some(Past { kept, forgotten, .. }) = self.members.get(name) else { return String::new() };
         // The summary tells the present state anyway.
-        let counts = |it: &&Absence| it.end.is_some() && !it.is_planned_restart();
-        let Some(last) = kept.iter().rfind(counts) else { return String::new() };
-        let count = kept.iter().filter(counts).count() + forgotten;
-        // It tells the last departure too.
-        if count == 1 && last.causes.iter().any(|it| it.is_departure()) {
+        let ended = Vec::from_iter(kept.iter().filter(|it| it.end.is_some()));
+        let Some(last) = ended.last() else { return String::new() };
+        // It tells the last departure too, and deploys alone are no news.
+        let is_last_told = last.causes.iter().any(|it| it.is_departure());
+        let untold = &ended[..ended.len() - usize::from(is_last_told)];
+        if untold.iter().all(|it| it.is_planned_restart()) {
             return String::new();
         }
-        let times = if count == 1 { "once,".into() } else { format!("{count} times, last") };
+        let times = match ended.len() + forgotten {
+            count if is_last_told => format!("{count} times"),
+            1 => format!("once, for {}: {}", last.length(), last.reasons()),
+            count => format!("{count} times, last for {}: {}", last.length(), last.reasons()),
+        };
         let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
-        format!(" Earlier, it was out of service {times} for {}: {}.{rest}", last.length(), last.reasons())
+        format!(" Earlier, it was out of service {times}.{rest}")
     }
 }
 
@@ -367,7 +372,7 @@ mod tests {
         assert!(told[0].text.starts_with("c was out of service for at most 60.0 s: it was drained, then"));
         assert!(
             all.summary("c")
-                .starts_with(" Earlier, it was out of service 1000 times, last for 1.0 s: it went quiet.")
+                .starts_with(" Earlier, it was out of service 1001 times, last for 1.0 s: it went quiet.")
         );
     }
 
@@ -411,5 +416,21 @@ mod tests {
         all.take(change("c", 0, State::Out(Cause::Failing)));
         (0..MEMBERS_MAX).for_each(|n| all.take(change(&n.to_string(), 1, State::Out(Cause::Left))));
         assert_eq!((all.members.len(), all.of("c").len()), (MEMBERS_MAX, 1));
+    }
+
+    #[test]
+    fn the_count_covers_all_that_are_listed() {
+        let mut all = Absences::default();
+        let mut summary_after = |second, cause| {
+            all.take(change("c", second, State::Out(cause)));
+            all.take(change("c", second + 1, State::Serving));
+            all.summary("c")
+        };
+        assert_eq!(summary_after(0, Cause::Left), "");
+        assert_eq!(
+            summary_after(10, Cause::Quiet),
+            " Earlier, it was out of service 2 times, last for 1.0 s: it went quiet."
+        );
+        assert_eq!(summary_after(20, Cause::Removed), " Earlier, it was out of service 3 times.");
     }
 }

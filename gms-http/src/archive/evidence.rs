@@ -13,12 +13,26 @@ use super::line::{Line, spoken};
 /// What led to the verdict that was reached at `at`. Evidence has ages, since the clocks of members can't be compared.
 pub(super) fn lines(at: Timestamp, evidence: &Evidence) -> Vec<Line> {
     let before = |age_ms| at.checked_sub(Duration::from_millis(age_ms)).unwrap_or(at);
-    let accusations = evidence.accusations.iter();
-    let mut lines: Vec<Line> = accusations
-        .map(|it| Line::new(before(it.age_ms), accusation(&it.by, &it.reason, it.silent_for_ms)))
-        .collect();
-    lines.push(Line::new(before(evidence.check_took_ms), check(&evidence.checker, &evidence.reason)));
-    lines.extend(evidence.verifiers.iter().map(|it| Line::new(at, finding(it))));
+    let began = before(evidence.check_took_ms);
+    let first_report_ms = evidence.accusations.iter().map(|it| it.age_ms).max();
+    let mut lines = Vec::new();
+    for report in &evidence.accusations {
+        let text = accusation(&report.by, &report.reason, report.silent_for_ms);
+        // A watcher whose connection breaks starts the check with a hint, and completes its report later.
+        let gave_hint = report.reason == Reason::Disconnected
+            && matches!(evidence.reason, Reason::Disconnected | Reason::Refused)
+            && first_report_ms < Some(evidence.check_took_ms);
+        lines.push(match before(report.age_ms) {
+            reported if reported <= began => Line::new(reported, text),
+            _ if gave_hint => Line::new(began, text),
+            reported => Line::new(reported, format!("Meanwhile, {text}")),
+        });
+    }
+    lines.push(Line::new(began, check(&evidence.checker, &evidence.reason)));
+    for verifier in &evidence.verifiers {
+        // Nearly every verdict comes before the answer of a second prober.
+        lines.push(Line { at, text: finding(verifier), is_routine: verifier.finding.is_none() });
+    }
     lines.push(Line::new(at, result(evidence)));
     lines.sort_by_key(|line| line.at);
     lines

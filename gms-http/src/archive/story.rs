@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use gms_api::{Changes, Event, EventKind as Kind, Evidence, convert};
+use gms_api::internal::{excluded, is_passing_refusal};
+use gms_api::{Changes, Event, EventKind as Kind, Evidence, ExclusionCause, convert};
 use jiff::Timestamp;
 
 use super::evidence;
@@ -35,7 +36,8 @@ fn is_repeated_by_evidence(event: &Event) -> bool {
 fn lines(name: &str, event: &Event) -> Vec<Line> {
     let Some(at) = time(event) else { return Vec::new() };
     let mut lines = verdict(name, event).map_or_else(Vec::new, |verdict| evidence::lines(at, verdict));
-    let said = sentence(name, event).map(|text| Line::new(at, text));
+    let said =
+        sentence(name, event).map(|text| Line { at, text, is_routine: is_passing_refusal(&event.kind) });
     if matches!(event.kind, Kind::Excluded { .. }) {
         // This member itself was removed. It learned of its removal later, and can't tell when that was.
         lines.iter_mut().for_each(|line| line.at = at);
@@ -76,6 +78,9 @@ fn sentence(name: &str, event: &Event) -> Option<String> {
         Kind::Excluded { view, evidence: Some(_), .. } => {
             format!("{name} learned that it is not in view {view}. The others had seen this:")
         }
+        Kind::Excluded { view, cause: cause @ ExclusionCause::OtherCluster, .. } => {
+            format!("{name} dropped out of view {view}, because {}.", excluded(cause))
+        }
         Kind::Excluded { view, .. } => format!("{name} learned that it is not in view {view}."),
         Kind::TakeoverWaits { watcher, cause, reason, .. } => {
             let said =
@@ -102,6 +107,8 @@ fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
         format!("{} It is not in view {view}.", expelled(name, &order.by, &order.reason))
     } else if is_in(&changes.left) {
         format!("{name} left the cluster (view {view}).")
+    } else if is_in(&changes.gone) && view == 1 {
+        format!("{name} was out of reach when {me} went on in a new cluster.")
     } else if is_in(&changes.gone) {
         format!("{name} was gone when {me} was back (view {view}).")
     } else {

@@ -401,3 +401,46 @@ fn a_view_counts_the_jobs_it_omits() {
     assert_eq!((changes.jobs.len(), archive.moves().len()), (VIEW_JOBS_MAX, 20));
     assert_eq!(changes.job_sentences().last().unwrap(), "16 more about jobs");
 }
+
+#[test]
+fn a_report_precedes_the_check_that_it_caused() {
+    let story = |reason: &str| {
+        let mut removal = json!(removal(10));
+        let evidence = &mut removal["removals"][0]["evidence"];
+        evidence["reason"] = json!(reason);
+        evidence["accusations"][0]["reason"] = json!(reason);
+        evidence["accusations"][0]["age_ms"] = json!(1000);
+        told(&archive(&[sample(removal)]), "c", None).1
+    };
+    let kill = story("disconnected");
+    assert!(kill[0].starts_with("08.750 b reported it") && kill[1].starts_with("08.750 a began"), "{kill:?}");
+    assert_eq!(story("silent")[1], "09.000 Meanwhile, b reported it: no contact for 6.3 s.");
+}
+
+#[test]
+fn routine_lines_are_marked() {
+    let mut removal = json!(removal(10));
+    removal["removals"][0]["evidence"]["verifiers"][0]["finding"] = Value::Null;
+    let refused =
+        event(1, "joiner_refused", json!({ "member": "c", "addr": "c:1", "reason": "no", "routine": true }));
+    let mut lines = explain(&archive(&[refused, sample(removal)]), "c", NOW).unwrap().story;
+    lines.retain(|line| json!(line)["routine"] == true);
+    let texts = Vec::from_iter(lines.into_iter().map(|line| line.text));
+    assert_eq!(
+        texts,
+        ["a: refused c at c:1: no.", "b was also asked to probe it, and had not answered by then."]
+    );
+}
+
+#[test]
+fn a_member_that_goes_on_alone_has_learned_nothing() {
+    let archive = archive(&[
+        event(1, "excluded", json!({ "view": 8, "cause": "other_cluster" })),
+        event(2, "view_installed", json!({ "view": 1, "gone": ["c"] })),
+    ]);
+    assert_eq!(
+        told(&archive, "a", Some(1)).1,
+        ["01.000 a dropped out of view 8, because another cluster took over."]
+    );
+    assert_eq!(told(&archive, "c", None).1, ["02.000 c was out of reach when a went on in a new cluster."]);
+}

@@ -98,8 +98,8 @@ fn a_view_names_who_left_it_and_why() {
         "expelled": [],
         "digest": digest,
         "removals": [{ "member": "m3", "evidence": {
-            "sentence": "accused by m2 (silent, last heard 1.2 s before); checked by m1 for 250 ms: 4 requests, connection timed out; \
-                         m2 looked: silent; verdict silent after 1.5 s of silence; fenced by m1, m2",
+            "sentence": "reported by m2 (silent, last heard 1.2 s before); checked by m1 for 250 ms: 4 requests, connection timed out; \
+                         m2 probed it: silent; verdict silent after 1.5 s of silence; fenced by m1, m2",
             "checker": "m1",
             "reason": "silent",
             "accusations": [{ "by": "m2", "reason": "silent", "silent_for_ms": 1250, "age_ms": 251 }],
@@ -131,6 +131,8 @@ fn every_event_has_the_documented_name_and_fields() {
     let quorum =
         QuorumReport { seeds_reachable: 1, seeds_needed: 2, seeds_total: 3, unreachable: Vec::new() };
     let contact = ContactReport { heard_from: Vec::new(), heard_by: Vec::new() };
+    let isolated =
+        |answer| Event::Waiting { seeds: vec![(seed(), answer)], refusal: Some(JoinRefusal::Isolated) };
     for (event, expected) in [
         (Event::Joined { view: view.clone() }, "event me view token coordinator members digest"),
         (Event::Rejoined { view }, "event me view token coordinator members digest"),
@@ -168,6 +170,16 @@ fn every_event_has_the_documented_name_and_fields() {
             "event me seeds refusal unreachable advice",
         ),
         (Event::Stopped { reason: StopReason::Left }, "event me reason"),
+        (isolated(SeedAnswer::Isolated), "event me seeds refusal advice"),
+        (isolated(SeedAnswer::Coordinator(member(1).endpoint.addr)), "event me seeds refusal advice routine"),
+        (
+            Event::JoinerRefused {
+                joiner: subject(),
+                address: member(3).endpoint.addr,
+                reason: JoinRefusal::Isolated,
+            },
+            "event me member addr reason routine",
+        ),
         (Event::Lagged(3), "event me missed"),
         (
             Event::JoinerRefused {

@@ -106,8 +106,9 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
     let health = &screen.state.health;
     let ((word, tone), diagnosis) = (grade_word(&health.health), health.to_diagnosis());
     let (coordinator, quorum) = (health.coordinator.as_deref().unwrap_or("-"), &health.quorum);
+    let plural = if health.members == 1 { "" } else { "s" };
     let cluster = format!(
-        "cluster {}, view {}, {} members, coordinator {coordinator}",
+        "cluster {}, view {}, {} member{plural}, coordinator {coordinator}",
         health.cluster, health.view, health.members
     );
     let contact =

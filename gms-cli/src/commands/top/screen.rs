@@ -7,7 +7,7 @@ use gms_api::Event;
 use ratatui::crossterm::event::KeyCode;
 
 use super::feed::{News, State};
-use crate::render::keep_news;
+use crate::render::{drop_own_join, keep_news};
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 300;
@@ -60,6 +60,7 @@ impl Screen {
             News::State(state) => (self.state, self.silent) = (*state, None),
             News::Silent(why) => self.silent = Some(why),
             News::Event(mut event) => {
+                drop_own_join(&mut event.kind, &event.me);
                 if keep_news(&mut event.kind) {
                     self.events.push_front(*event);
                     self.events.truncate(EVENTS_MAX);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use gms_api::{Changes, Event, EventKind, JobChangeKind, ViewSummary};
+use gms_api::{Event, EventKind, JobChangeKind};
 use gms_core::{EventStream, StampedEvent};
 use gms_http::daemon::{LineSink, Lines as _, Recorder, Remarks};
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ use crate::daemon::logging::{self, lost_lines};
 use crate::exit::Failure;
 use crate::log_priority::prioritized;
 use crate::output;
-use crate::render::{Paint, Tone, event_tone, json, keep_news};
+use crate::render::{Paint, Tone, drop_own_join, event_tone, json, keep_news};
 
 /// Lines that wait for stdout.
 const QUEUE_LINES: usize = 1024;
@@ -159,9 +159,8 @@ fn lagged(missed: u64) -> String {
 /// What people need to know of an event. A process with jobs logs its own runs itself.
 fn sentence(event: &Event, has_program: bool) -> Option<String> {
     let mut kind = event.kind.clone();
+    drop_own_join(&mut kind, &event.me);
     match &mut kind {
-        // The line of `joined` has named the same members.
-        EventKind::ViewInstalled { view, changes, .. } if is_plain_first_view(view, changes) => return None,
         EventKind::ViewInstalled { changes, .. } if has_program => {
             changes
                 .jobs
@@ -174,7 +173,21 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
     keep_news(&mut kind).then(|| kind.sentence())
 }
 
-fn is_plain_first_view(view: &ViewSummary, changes: &Changes) -> bool {
-    let lists_all_as_joined = !view.members.is_empty() && changes.joined.len() == view.members.len();
-    lists_all_as_joined && changes.departed().next().is_none() && changes.jobs.is_empty()
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::sample;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_rejoin_is_told_once() {
+        let first_view = |gone: &[&str]| {
+            let view = json!({ "event": "view_installed", "me": "b", "view": 9, "coordinator": "a",
+                               "members": ["a", "b"], "joined": ["a", "b"], "gone": gone });
+            sentence(&sample(view), false)
+        };
+        assert_eq!(first_view(&["b"]), None);
+        assert_eq!(first_view(&["b", "c"]).unwrap(), "view 9: a, b (coordinator a); gone: c");
+    }
 }

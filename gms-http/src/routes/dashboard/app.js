@@ -22,7 +22,7 @@ const STORY_LINES_MAX = 8;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
 // Steps of the protocol. Another event says what each one means for the cluster.
-const UNLISTED = ["lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
+const UNLISTED = ["joined", "rejoined", "lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
 
 let view = null;
 let roles = { roles: [], stale: true };
@@ -305,8 +305,7 @@ function choose(name) {
 
 // The last lines of a story, with the absences among them.
 function storyNodes({ summary, story: lines, absences = [], advice }) {
-  // Nearly every verdict comes before the answer of a second prober. `gms why` omits that too.
-  const news = lines.filter(({ text }) => !text.endsWith("had not answered by then."));
+  const news = lines.filter(({ routine }) => !routine);
   const timeline = [...news, ...absences].sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
   const items = timeline.slice(-STORY_LINES_MAX).map(({ at, text }) => node("li", {}, node("time", { datetime: at }, clock(at)), text));
   return [node("p", { class: "name" }, summary), node("ol", {}, ...items), ...advice.map((text) => node("p", { class: "soft" }, text))];
@@ -316,7 +315,7 @@ function drawChosen() {
   const member = view.members.find((one) => one.name === chosen);
   const facts = member ? { Name: member.name, Id: member.id, "Joined in view": member.joined_in_view,
     Coordinator: member.role === "coordinator" ? "yes" : "no", Voter: member.seed ? "yes" : "no",
-    ...(member.seed && !view.voters && { Seed: member.seed }),
+    ...(member.seed && !view.voters && { "Votes as": member.seed }),
     "Watched by": member.watched_by ?? "nobody",
     Tags: tagsOf(member).join(", ") || "none" } : {};
   const told = story?.member === chosen ? story : null;
@@ -335,8 +334,7 @@ function briefly({ event, member, evidence, text }) {
 }
 
 function happened(event) {
-  // Each new cluster turns joiners away for a moment. `is_passing_refusal` has the same rule.
-  if (UNLISTED.includes(event.event) || (event.event === "joiner_refused" && event.reason.includes("no contact with a majority"))) return;
+  if (UNLISTED.includes(event.event) || event.routine) return;
   if (event.event === "view_installed") {
     noteDeaths(event);
     const hasMembers = ["joined", "left", "crashed", "expelled", "gone"].some((how) => event[how]?.length);
