@@ -59,7 +59,7 @@ fn days_of_restarts_pass() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_of_crontabs_pass() {
-    sweep("crontabs", short_or_full(1, 100), 11);
+    sweep("crontabs", short_or_full(1, 100), 9);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn days_of_racks_pass() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn days_of_replicas_pass() {
-    sweep("replicas", short_or_full(2, 200), 9);
+    sweep("replicas", short_or_full(2, 200), 8);
 }
 
 #[test]
