@@ -170,7 +170,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[QuietAfterOwnPause], of!(coordinator_pauses), 8, "warns of the healthy"),
     // Consensus on the member list, leases, and votes for removals.
     case(&[ValueChanges], of!(parted_between_vote_and_view), 8, ONE_VALUE),
-    case(&[PromiseForgotten], MIXED, 40, ONE_VIEW),
+    case(&[PromiseForgotten], of!(a_proposal_comes_after_the_promise), 16, ONE_VIEW),
     case(&[AcceptedForgotten], of!(parted_between_vote_and_view), 60, ONE_VIEW),
     case(&[OneVoteDecides], of!(stays_behind_with_friends), 12, MAJORITY),
     case(&[LeaversLetGoEarly], of!(leavers_kept_it_connected), 8, "who leaves is let go by a majority"),

@@ -74,6 +74,15 @@ pub(crate) fn parted_between_vote_and_view(seed: u64) -> Scenario {
     Scenario { network: delayed(millis(40)), ..scenario(seed, 5, 9, faults) }
 }
 
+/// The coordinator proposes to expel m3, but its messages take so long that a successor takes over. The
+/// proposal arrives between the promise to that successor and its view.
+pub(crate) fn a_proposal_comes_after_the_promise(seed: u64) -> Scenario {
+    let late = |to| at(2_000, Fault::Link { from: 0, to, link: delayed(millis(1_330 + seed * 10)) });
+    let mut faults = Vec::from([1, 2, 3].map(late));
+    faults.push(at(2_000, Fault::Expel { host: 3, by: 0 }));
+    Scenario { seeds: 3, network: delayed(millis(60)), ..scenario(seed, 4, 8, faults) }
+}
+
 /// m4 can talk only to m1 and m2. No stream reaches it, so it keeps an old view while others join.
 /// Messages from m1 and m2 reach the leader late.
 pub(crate) fn stays_behind_with_friends(seed: u64) -> Scenario {
