@@ -29,6 +29,7 @@ fn a_killed_member_is_out_of_every_survivors_view() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn so_it_is_over_quic_and_a_coordinator_too() {
     for more in [&[][..], &["--coordinator"]] {
         let report = report(&[&["--transport", "quic"], more].concat());

@@ -56,6 +56,7 @@ fn a_cluster_outlives_its_founder_over_udp() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_cluster_outlives_its_founder_over_quic() {
     outlives_its_founder("quic");
 }

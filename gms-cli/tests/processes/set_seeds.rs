@@ -149,6 +149,7 @@ fn a_change_waits_for_its_member_to_join() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn two_operators_do_not_fight_for_ever() {
     let cluster = running(&ALL, &[0]);
     assert_one_run(&cluster);

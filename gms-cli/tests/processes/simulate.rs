@@ -24,6 +24,7 @@ fn a_death_is_reported_for_people() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn reports_count_checked_and_exempt_cases() {
     let strict = ["--crash", "1", "--crash-detection", "strict"];
     for (more, runs) in [(&[][..], 1), (&["--seeds", "2"], 2)] {
@@ -73,6 +74,7 @@ fn two_owners_after_a_stopped_clock_fail() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn retired_scenario_keys_get_one_warning_each() {
     let (code, _, said) = stored("fixtures/bd52e3c/hard-day.toml");
     assert_eq!((code, said.matches("has no effect").count()), (0, 2), "{said}");
@@ -95,6 +97,7 @@ fn the_same_seed_is_the_same_report_and_trace() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn the_same_seeds_are_the_same_sum_whichever_core_is_first() {
     let [first, second] = [(); 2].map(|()| report(&["--loss", "1%", "--seeds", "5", "--json"]));
     assert_eq!(first, second);
@@ -131,6 +134,7 @@ fn the_report_has_the_documented_fields() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_invariant_that_breaks_ends_with_one_and_its_scenario_breaks_again() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.file("small.toml");
@@ -150,6 +154,7 @@ fn an_invariant_that_breaks_ends_with_one_and_its_scenario_breaks_again() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn flags_become_a_file_that_is_the_same_run() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--crash", "1", "--leave", "1", "--loss", "1%", "--seed", "4"];

@@ -121,6 +121,7 @@ const fn restart(host: Host) -> Fault {
 
 #[test]
 //= docs/protocol.md#sc-9
+#[ignore = "slow, so .ci/run runs it"]
 fn two_durable_hosts_and_a_witness_fail_over() {
     for lost in 0..3 {
         let mut site = Simulation::new([disks(&[0, 1]), job(&[0, 1], T * 2)].concat());
@@ -142,6 +143,7 @@ fn two_durable_hosts_and_a_witness_fail_over() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_broken_disk_leaves_no_host_to_spare() {
     let mut site = Simulation::new([disks(&[0, 1, 2]), job(&[0, 1], T * 2)].concat());
     let hang = |host, sync| [Fault::StateDir { host, sync }];
@@ -241,6 +243,7 @@ fn a_full_cluster_gets_room() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn bad_links_are_repaired() {
     let broken = |fault| {
         let mut site = Simulation::new(job(&[0, 3], T * 2));
@@ -311,6 +314,7 @@ fn schedules_wait_for_a_seed() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn missed_times_are_accepted() {
     let mut site = Simulation::new(job(&[3], RARELY));
     site.apply([Fault::Crash { host: 3 }]);

@@ -57,6 +57,7 @@ fn a_notice_is_tried_again_during_the_next_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_late_time_is_reported_as_missed() {
     both_ways(|host, lead| {
         let flags = format!("{} --start-within 1s --on-failure '{NOTE}' {PROGRAM}", once_soon());

@@ -83,6 +83,7 @@ fn another_host_follows_a_failed_run() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stopped_run_may_finish_unsignalled() {
     both_ways(|host, lead| {
         let mut job = host.spawn(&format!("{} {} --finish-timeout 1h {PROGRAM}", lead("b"), once_soon()));

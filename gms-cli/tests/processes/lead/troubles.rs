@@ -210,6 +210,7 @@ fn a_corrected_time_zone_takes_effect() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn seeds_that_stop_together_let_a_run_finish() {
     let mut scene = Scene::new(&["--member-timeout", "2s"]);
     ["a.sock", "b.sock", "c.sock"].iter().for_each(|socket| scene.add(&[], &["run"], &["--socket", socket]));

@@ -87,6 +87,7 @@ fn state_opens(release: &str) {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stored_roster_still_misses_its_worker() {
     for (release, file) in since(V0_1_7).map(|release| (release, "members.gms")).chain([(V0_1_6, "members")])
     {

@@ -111,6 +111,7 @@ impl Tour {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn reports_of_the_tools_keep_their_fields() {
     let mut record = Record::default();
     for line in [

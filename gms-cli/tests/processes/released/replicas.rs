@@ -57,6 +57,7 @@ fn a_stored_lease_lifts_another_cluster() {
 }
 
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn a_stored_replica_brings_its_jobs_to_another_cluster() {
     each_since(V0_1_8, |release| brings_its_jobs(release, gms(&["run"]), gms(&["run"])));
 }
