@@ -76,8 +76,10 @@ pub(super) fn handle_watcher_died(facts: &Facts, peers: &mut Peers, watcher: &Me
     let Some(next) = next.map(|index| facts.contacts.at(index).id()).filter(|id| !facts.is_me(id)) else {
         return;
     };
+    // After a head start, the watcher's verdict comes a round trip before our probe of this member ends.
+    let round_trip = facts.contacts.get(&next).and_then(|record| record.link().rtt()).unwrap_or_default();
     let peer = peers.of_mut(next);
-    peer.unwatched_until = facts.now + PROOF_MAX;
+    peer.unwatched_until = facts.now + round_trip + PROOF_MAX;
     if let Some(check) = &mut peer.final_check {
         check.handle_watcher_died(facts);
         let due = check.due(facts);

@@ -149,6 +149,36 @@ fn a_late_report_after_a_hint_splits_no_removal() {
     }
 }
 
+/// Kills neighbours in the ring, which must leave in one view. Returns how long the coordinator took.
+fn kill_distant_neighbours(seed: u64, count: usize) -> Duration {
+    let mut world = settled(seed, 7, None);
+    let before = world.view(0).id();
+    let killed_at = world.now();
+    let ring = ring(&world);
+    // Only the first has a living watcher, so the checker finds the others round trips later.
+    world.each(ring[4..][..count].iter().copied(), |host| Fault::Crash { host });
+    world.wait(ROUND_TRIP * 13, |world| world.view(0).len() == 7 - count);
+    assert_eq!(world.view(0).id().0, before.0 + 1, "seed {seed}");
+    world.now().since(killed_at)
+}
+
+#[test]
+//= docs/protocol.md#fd-21
+fn a_distant_member_that_dies_with_its_watcher_gets_no_grace() {
+    let mut times = Vec::from_iter(sample(0..8).map(|seed| kill_distant_neighbours(seed, 2)));
+    times.sort();
+    // The ICMP error for a heartbeat can start its check too early for that rule, so this is the median.
+    assert!(times[times.len() / 2] < ROUND_TRIP * 8, "{times:?}");
+}
+
+#[test]
+//= docs/protocol.md#vw-1
+fn three_distant_neighbours_leave_in_one_view() {
+    for seed in sample(0..8) {
+        kill_distant_neighbours(seed, 3);
+    }
+}
+
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_restart_on_the_same_port_at_any_step_of_the_check_rejoins() {

@@ -51,7 +51,9 @@ impl FinalCheck {
             Some(ProbeOutcome::Refused) => self.refused_at.unwrap_or(self.request.started_at),
             Some(_) => return None,
         };
-        Some((starts + self.grace(facts) + PROOF_MAX).min(self.request.ends))
+        // A verifier's refusal takes one round trip longer than ours, and the recheck takes another.
+        let under_way = self.round_trip(facts) * 2;
+        Some((starts + self.grace(facts) + under_way + PROOF_MAX).min(self.request.ends))
     }
 
     pub(in crate::health) fn grace(&self, facts: &Facts) -> Duration {
