@@ -53,12 +53,10 @@ impl Distrust {
     pub(super) fn judge_warnings(&mut self, facts: &Facts, hearing: &Hearing<'_>, doubts: &Doubts) {
         let Some(since) = hearing.deaf_since else { return };
         self.deaf_since = since;
-        self.warnings_until = if doubts.reaches_any_host() {
-            facts.now
-        } else {
-            // After the healing, each peer needs an interval to be heard.
-            facts.now + facts.timing().short_silence()
-        };
+        if !doubts.reaches_any_host() {
+            // After the healing, each peer needs an interval to be heard. So this outlasts the first answer.
+            self.warnings_until = facts.now + facts.timing().short_silence();
+        }
     }
 
     /// Returns the members to show as quiet, sorted.

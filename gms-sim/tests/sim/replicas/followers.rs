@@ -100,6 +100,22 @@ fn a_member_that_hears_nobody_withdraws_its_warnings() {
 }
 
 #[test]
+//= docs/protocol.md#fd-40
+fn the_first_answer_after_a_cut_makes_no_other_peer_quiet() {
+    for tenths in sample(4..14) {
+        let mut world = begin(Scenario { roles: 1, rejoin: true, ..plain(0, 3, 3) });
+        world.follow_list_on(2);
+        world.pass(T);
+        world.cut(2, [0, 1]);
+        world.pass(T * 3 + T * tenths / 50);
+        world.inflict(Fault::Heal);
+        world.inflict(Fault::Link { from: 1, to: 2, link: delayed(T / 50) });
+        world.run_until(world.now() + T * 2, |world| list(world, 2).contains('?'));
+        assert_eq!(list(&world, 2), "012", "healed {tenths} tenths of an interval later");
+    }
+}
+
+#[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_survivor_that_owes_no_heartbeats_stays_listed() {
     let heartbeat_recipients = Some(gms_core::config::HeartbeatRecipients::Predecessors(1));
