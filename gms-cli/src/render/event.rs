@@ -25,8 +25,10 @@ pub(crate) fn drop_own_join(kind: &mut Kind, me: &str) {
     if let Kind::ViewInstalled { changes, .. } = kind
         && changes.joined.iter().any(|name| name == me)
     {
-        let joined = std::mem::take(&mut changes.joined);
-        changes.gone.retain(|name| !joined.contains(name));
+        let gone = &mut changes.gone;
+        gone.retain(|name| name != me);
+        // This view lists everybody as joined. That is news only of a peer that has restarted meanwhile.
+        changes.joined.retain(|name| gone.contains(name));
     }
 }
 

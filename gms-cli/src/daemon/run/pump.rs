@@ -189,5 +189,7 @@ mod tests {
         };
         assert_eq!(first_view(&["b"]), None);
         assert_eq!(first_view(&["b", "c"]).unwrap(), "view 9: a, b (coordinator a); gone: c");
+        let restarted = first_view(&["a", "b"]).unwrap();
+        assert!(restarted.contains("gone: a") && restarted.contains("joined: a"), "{restarted}");
     }
 }
