@@ -93,7 +93,11 @@ fn a_fault_after_a_deploy_comes_first() {
     assert_has(&gave_up, &["\n  healthy: the cluster works, with 1 failing"]);
 
     site.members[3].end_by(Signal::KILL);
-    site.first_line("why m3", "m3 does not serve: it was removed T ago, because its process ended.");
+    let removed = "m3 does not serve: it was removed T ago, because its process ended.";
+    site.first_line(
+        "why m3",
+        &format!("{removed} It has been out of service for T: its health check failed."),
+    );
     site.members[2].signal(Signal::STOP);
     site.first_line("why m2", "m2 does not serve: it has been quiet for T.");
     site.first_line("why m2", "m2 does not serve: it stopped answering T ago, and was removed.");

@@ -218,7 +218,22 @@ impl Absences {
             count => format!("{count} times, last for {}: {}", last.length(), last.reasons()),
         };
         let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
-        format!(" Earlier, it was out of service {times}.{rest}")
+        let when = if is_last_told { "In all" } else { "Earlier" };
+        format!(" {when}, it was out of service {times}.{rest}")
+    }
+
+    /// Returns the start of the present absence and its first cause, if trouble came before a departure.
+    /// `is_silence_told` leaves out the early warning of a member that was then removed for that silence.
+    pub(super) fn before_departure(&self, name: &str, is_silence_told: bool) -> Option<(i64, &'static str)> {
+        let open = self.members.get(name)?.kept.last().filter(|it| it.end.is_none())?;
+        let first = *open.causes.first()?;
+        let is_news = match first {
+            Cause::Quiet => !is_silence_told,
+            Cause::BadLink | Cause::Failing | Cause::Unchecked | Cause::Draining => true,
+            Cause::Leaving | Cause::Left | Cause::Removed | Cause::Gone => false,
+        };
+        let (_, phrase) = first.words();
+        is_news.then_some((open.since_us, phrase))
     }
 }
 
@@ -431,6 +446,6 @@ mod tests {
             summary_after(10, Cause::Quiet),
             " Earlier, it was out of service 2 times, last for 1.0 s: it went quiet."
         );
-        assert_eq!(summary_after(20, Cause::Removed), " Earlier, it was out of service 3 times.");
+        assert_eq!(summary_after(20, Cause::Removed), " In all, it was out of service 3 times.");
     }
 }
