@@ -218,23 +218,35 @@ impl Absences {
             count => format!("{count} times, last for {}: {}", last.length(), last.reasons()),
         };
         let rest = if *forgotten > 0 { " Only the latest and the longest are listed." } else { "" };
-        let when = if is_last_told { "In all" } else { "Earlier" };
+        let counts_all = ended.len() == kept.len();
+        let when = if is_last_told && counts_all { "In all" } else { "Earlier" };
         format!(" {when}, it was out of service {times}.{rest}")
     }
 
-    /// Returns the start of the present absence and its first cause, if trouble came before a departure.
+    /// Returns a sentence on the present absence, after a space, if trouble came before a departure.
     /// `is_silence_told` leaves out the early warning of a member that was then removed for that silence.
-    pub(super) fn before_departure(&self, name: &str, is_silence_told: bool) -> Option<(i64, &'static str)> {
-        let open = self.members.get(name)?.kept.last().filter(|it| it.end.is_none())?;
-        let first = *open.causes.first()?;
-        let is_news = match first {
+    pub(super) fn before_departure(&self, name: &str, is_silence_told: bool, now_us: i64) -> String {
+        let last = self.members.get(name).and_then(|past| past.kept.last());
+        let Some(open) = last.filter(|it| it.end.is_none()) else { return String::new() };
+        let is_news = |cause: &&Cause| match cause {
             Cause::Quiet => !is_silence_told,
-            Cause::BadLink | Cause::Failing | Cause::Unchecked | Cause::Draining => true,
+            // The result says more than the wait for it.
+            Cause::Unchecked => !open.causes.contains(&Cause::Failing),
+            Cause::BadLink | Cause::Failing | Cause::Draining => true,
             Cause::Leaving | Cause::Left | Cause::Removed | Cause::Gone => false,
         };
-        let (_, phrase) = first.words();
-        is_news.then_some((open.since_us, phrase))
+        let reasons = reasons(open.causes.iter().filter(is_news));
+        if reasons.is_empty() {
+            return String::new();
+        }
+        let bound = if open.is_late.0 { "at least " } else { "" };
+        let lasted_ms = u64::try_from(now_us.saturating_sub(open.since_us) / 1000).unwrap_or(0);
+        format!(" It has been out of service for {bound}{}: {reasons}.", spoken(lasted_ms))
     }
+}
+
+fn reasons<'a>(causes: impl Iterator<Item = &'a Cause>) -> String {
+    Vec::from_iter(causes.map(|it| it.words().1)).join(", then ")
 }
 
 impl Past {
@@ -285,7 +297,7 @@ impl Absence {
     }
 
     fn reasons(&self) -> String {
-        Vec::from_iter(self.causes.iter().map(|it| it.words().1)).join(", then ")
+        reasons(self.causes.iter())
     }
 
     fn length(&self) -> String {
@@ -447,5 +459,23 @@ mod tests {
             " Earlier, it was out of service 2 times, last for 1.0 s: it went quiet."
         );
         assert_eq!(summary_after(20, Cause::Removed), " In all, it was out of service 3 times.");
+        all.take(change("c", 30, State::Out(Cause::Failing)));
+        assert_eq!(all.summary("c"), " Earlier, it was out of service 3 times.");
+    }
+
+    #[test]
+    fn a_crash_hides_no_failed_check() {
+        let told = |causes: &[Cause]| {
+            let mut all = Absences::default();
+            for cause in causes {
+                all.take(change("c", 0, State::Out(*cause)));
+            }
+            all.before_departure("c", true, change("c", 5, State::Serving).at_us)
+        };
+        let bad_deploy = [Cause::Left, Cause::Unchecked, Cause::Failing, Cause::Quiet, Cause::Removed];
+        let failed = " It has been out of service for 5.0 s: its health check failed.";
+        assert_eq!(told(&bad_deploy), failed);
+        assert_eq!(told(&bad_deploy[1..]), failed);
+        assert_eq!(told(&bad_deploy[3..]), "");
     }
 }

@@ -168,9 +168,7 @@ fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> W
     words.text = format!("{name} does not serve: {}.", words.text);
     let evidence = end.and_then(|end| verdict(name, end));
     let is_silence_told = evidence.is_some_and(|it| it.verdict != Verdict::Gone);
-    if let Some((since_us, cause)) = memory.absences.before_departure(name, is_silence_told) {
-        words.text += &format!(" It has been out of service for {}: {cause}.", now.since(since_us));
-    }
+    words.text += &memory.absences.before_departure(name, is_silence_told, now.at_us);
     // A member that has left is rarely meant to be running.
     if name == now.me {
         words.advice.push(format!("To see what keeps {name} out, run gms status there."));
