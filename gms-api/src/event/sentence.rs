@@ -183,7 +183,7 @@ pub const fn excluded(cause: &ExclusionCause) -> &'static str {
     match cause {
         ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
         ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
-        ExclusionCause::OtherCluster => "it goes on in another cluster",
+        ExclusionCause::OtherCluster => "it gave this cluster up for another",
         ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",
         _ => "it missed the view that removed it, or its address changed",

@@ -113,7 +113,7 @@ fn excluded(cause: &ExclusionCause) -> String {
     match cause {
         ExclusionCause::Crashed(_) => "it failed a final check".into(),
         ExclusionCause::Expelled { reason, by } => format!("removed at {by} ({reason})"),
-        ExclusionCause::OtherCluster => "it goes on in another cluster".into(),
+        ExclusionCause::OtherCluster => "it gave this cluster up for another".into(),
         other => <&str>::from(other).replace('_', " "),
     }
 }

@@ -440,7 +440,7 @@ fn a_member_that_goes_on_alone_has_learned_nothing() {
     ]);
     assert_eq!(
         told(&archive, "a", Some(1)).1,
-        ["01.000 a dropped out of view 8, because it goes on in another cluster."]
+        ["01.000 a dropped out of view 8, because it gave this cluster up for another."]
     );
     assert_eq!(told(&archive, "c", None).1, ["02.000 c was out of reach when a went on in a new cluster."]);
 }
