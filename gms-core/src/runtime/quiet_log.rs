@@ -199,16 +199,12 @@ impl QuietLog {
         // These were over before their start was due, so one line tells both.
         let short =
             Vec::from_iter(ended.extract_if(.., |(it, end, _)| it.start == Start::Due && *end == End::Heard));
-        if let Some(longest) = short.iter().map(|(.., lasted)| *lasted).max() {
-            let silences = Vec::from_iter(short.iter().map(|(silence, ..)| silence));
-            let peers = with_addresses(&silences);
-            let bound = if short.len() > 1 { "up to " } else { "" };
-            let note = self.flap_note(&silences);
-            lines.push(Line::Warn(format!(
-                "{peers} went quiet and out of service for {bound}{}{note}",
-                span(longest)
-            )));
-        }
+        // Such a silence follows one whose start is logged, and precedes one that is still open.
+        let follows_logged = ended.iter().any(|(it, ..)| {
+            it.start == Start::Logged && short.iter().any(|(later, ..)| later.peer.id == it.peer.id)
+        });
+        let mut short_line = self.short_line(&short);
+        lines.extend(short_line.take_if(|_| !follows_logged));
         let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
         let (gray, started): (Vec<_>, Vec<_>) =
             all.filter(|it| it.start == Start::Due).partition(|it| it.is_gray);
@@ -240,8 +236,18 @@ impl QuietLog {
             let lasted = span(longest);
             lines.push(Line::Info(format!("{peers} {verb} after {bound}{lasted} out of service{note}")));
         }
+        lines.extend(short_line);
         self.open.values_mut().filter(|it| it.start == Start::Due).for_each(|it| it.start = Start::Logged);
         lines
+    }
+
+    fn short_line(&self, short: &[(Silence, End, Duration)]) -> Option<Line> {
+        let longest = short.iter().map(|(.., lasted)| *lasted).max()?;
+        let silences = Vec::from_iter(short.iter().map(|(silence, ..)| silence));
+        let peers = with_addresses(&silences);
+        let bound = if short.len() > 1 { "up to " } else { "" };
+        let note = self.flap_note(&silences);
+        Some(Line::Warn(format!("{peers} went quiet and out of service for {bound}{}{note}", span(longest))))
     }
 
     /// Announces the summary, if one of these peers gets no further line of its own.
@@ -447,5 +453,17 @@ mod tests {
         test.step(13, &[]);
         let line = format!("m2 ({}) went quiet and out of service for 13 ms", addr(2));
         assert_eq!(test.step(1100, &[]), [line]);
+    }
+
+    #[test]
+    fn a_short_silence_comes_after_the_end_of_an_earlier_one() {
+        let mut test = Test::new(3);
+        test.step(0, &[2]);
+        test.step(1100, &[2]);
+        test.step(1400, &[]);
+        test.step(1500, &[2]);
+        test.step(1513, &[]);
+        let short = format!("m2 ({}) went quiet and out of service for 13 ms", addr(2));
+        assert_eq!(test.step(2500, &[]), ["m2 answered again after 1.4 s out of service", &short]);
     }
 }
