@@ -7,7 +7,8 @@ pub use crate::engine::rejoin::FLAPS_WITHIN;
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::hints::{
-    AdvertiseHint, LEAVE_LOOPBACK, align, misfit, on_loopback, open_port, silence, waiting, wrong_address,
+    AdvertiseHint, LEAVE_LOOPBACK, align, is_outdated, misfit, on_loopback, open_port, silence, waiting,
+    wrong_address,
 };
 pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;

@@ -9,7 +9,7 @@ use gms_core::event::{
     Subject, ViewChange, advice,
 };
 use gms_core::evidence::{self, Verdict};
-use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, new_check_result, records_apart_from};
+use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, is_outdated, new_check_result, records_apart_from};
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
 use gms_core::seeds::SeedName;
@@ -298,12 +298,6 @@ fn name(member: &Subject) -> String {
 
 fn word<W: for<'a> From<&'a str>>(shown: impl ToString) -> W {
     shown.to_string().as_str().into()
-}
-
-/// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
-fn is_outdated(refusal: Option<&JoinRefusal>, seeds: &[(SeedName, SeedAnswer)]) -> bool {
-    let cluster_works = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Coordinator(_)));
-    refusal == Some(&JoinRefusal::Isolated) && cluster_works
 }
 
 fn unreachable_address(refusal: &JoinRefusal) -> Option<String> {

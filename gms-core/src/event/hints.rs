@@ -11,7 +11,7 @@ use crate::seeds::join::{Join, parse_join};
 use crate::seeds::{SeedList, SeedName};
 
 use super::lists::ONE_LIST;
-use super::{Misfit, SeedAnswer};
+use super::{JoinRefusal, Misfit, SeedAnswer};
 
 /// The default port of the HTTP API, which is easily taken for the members' own.
 const HTTP_PORT: u16 = 7780;
@@ -78,6 +78,12 @@ pub fn waiting(seeds: &[(impl Display, impl Display)], why: &str) -> String {
     let is_listed = seeds.iter().any(|(_, answer)| answer.to_string() == SeedAnswer::ThisProcess.to_string());
     let awaited = if is_listed { "a majority of the voters" } else { "a cluster" };
     format!("waiting for {awaited}: {} ({why})", parts.join("; "))
+}
+
+/// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
+pub fn is_outdated(refusal: Option<&JoinRefusal>, seeds: &[(SeedName, SeedAnswer)]) -> bool {
+    let cluster_works = seeds.iter().any(|(_, answer)| matches!(answer, SeedAnswer::Coordinator(_)));
+    refusal == Some(&JoinRefusal::Isolated) && cluster_works
 }
 
 /// Says that a process with other settings answers at a listed address, and what to do.

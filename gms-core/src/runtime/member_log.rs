@@ -51,6 +51,7 @@ impl MemberLog {
         match event {
             // The subscriber may be what panicked.
             _ if std::thread::panicking() => {}
+            Event::Waiting { seeds, refusal } if hints::is_outdated(refusal.as_ref(), seeds) => {}
             Event::Waiting { seeds, refusal } => self.log_wait(seeds, refusal.as_ref(), me, shared),
             Event::Joined { .. }
             | Event::Rejoined { .. }
