@@ -22,7 +22,7 @@ const STORY_LINES_MAX = 8;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
 // Steps of the protocol. Another event says what each one means for the cluster.
-const UNLISTED = ["joined", "rejoined", "lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
+const UNLISTED = ["joined", "lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
 
 let view = null;
 let roles = { roles: [], stale: true };
@@ -337,7 +337,10 @@ function happened(event) {
   if (UNLISTED.includes(event.event) || event.routine) return;
   if (event.event === "view_installed") {
     noteDeaths(event);
-    const hasMembers = ["joined", "left", "crashed", "expelled", "gone"].some((how) => event[how]?.length);
+    // `rejoined` has told this member's own return, whose view lists everybody as joined.
+    const isReturn = event.gone?.length === 1 && event.gone[0] === view?.me;
+    const hows = isReturn ? ["left", "crashed", "expelled"] : ["joined", "left", "crashed", "expelled", "gone"];
+    const hasMembers = hows.some((how) => event[how]?.length);
     const hasJobs = event.jobs?.some((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
     const hasChecks = event.retagged?.some((change) => "check_passes" in change);
     // Each run and each lock takes two views or more, which would push out all other events.
