@@ -155,9 +155,9 @@ routes! {
     CONFIG: Get "/v1/config", () => 200 JSON Config, or 404;
     /// The member hands its roles over, leaves and ends.
     LEAVE: Post "/v1/leave", () => 200 JSON Left, or 504;
-    /// The member hands its roles over and takes no new ones.
+    /// Takes the member out of service. It hands its roles over and takes no new ones.
     DRAIN: Post "/v1/drain", () => 202 JSON MemberAccepted;
-    /// The member may have roles again.
+    /// Ends a drain.
     UNDRAIN: Post "/v1/undrain", () => 202 JSON MemberAccepted;
     /// Hands a role over to another member.
     MOVE_ROLE: Post "/v1/roles/{name}/move", MoveRequest => 202 JSON MoveAccepted;
