@@ -382,10 +382,6 @@ impl FinalCheck {
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
         self.request.move_by(pause);
-        // What it found is as old as the pause.
-        if self.early_recheck == EarlyRecheck::Refused {
-            self.early_recheck = EarlyRecheck::Unwanted;
-        }
         if let Stage::Grace { ends } = &mut self.stage {
             *ends = *ends + pause;
         }

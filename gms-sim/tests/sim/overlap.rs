@@ -114,6 +114,34 @@ fn a_member_that_answers_datagrams_survives_false_proof_and_a_firewall() {
 
 #[test]
 //= docs/protocol.md#fd-43
+fn a_late_report_revives_no_old_refusal() {
+    const HOST: Host = 3;
+    for seed in sample(0..8) {
+        let mut world = settled(seed, 7, Some(HOST));
+        let before = world.id(HOST);
+        let ring = ring(&world);
+        let place = ring.iter().position(|it| *it == HOST).unwrap();
+        let watcher = ring[place - 1];
+        let no_datagrams = Link { mtu: Some(20), ..delayed(ROUND_TRIP / 2) };
+        world.each((0..7).filter(|it| *it != HOST), |from| Fault::Link {
+            from,
+            to: HOST,
+            link: no_datagrams.clone(),
+        });
+        world.inflict(Fault::KillProxy { host: HOST });
+        // The hint has left by then. The report will arrive two round trips after the proxy's return.
+        world.pass(ROUND_TRIP);
+        world.inflict(Fault::Link { from: watcher, to: ring[0], link: delayed(ROUND_TRIP * 3) });
+        world.pass(ROUND_TRIP * 3 / 2);
+        world.inflict(Fault::Heal);
+        world.pass(seconds(5));
+        assert!(cluster::all_told("FinalCheckStarted") > 0, "seed {seed}: the watcher is misled");
+        assert_eq!(world.id(HOST), before, "seed {seed}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#fd-43
 fn a_watcher_that_dies_after_its_hint_leaves_in_the_same_view() {
     for (seed, micros) in sample(pairs(0..3, (2_800..4_200).step_by(100))) {
         let mut world = cluster::formed(seed, 7, 7);

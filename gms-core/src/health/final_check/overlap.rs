@@ -14,14 +14,17 @@ use crate::time::Timestamp;
 use super::super::heartbeat_request::check_target;
 use super::{FinalCheck, Stage};
 
+/// For how long the early recheck's refusal counts. A verifier's confirmation follows it within one round trip.
+const FRESH_ROUND_TRIPS: u32 = 2;
+
 /// How far the early recheck has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum EarlyRecheck {
     Unwanted,
     Due(Timestamp),
     Running(ProbeId),
-    /// It was refused, and so was the first probe.
-    Refused,
+    /// It was refused at that time, and so was the first probe.
+    Refused(Timestamp),
 }
 
 impl EarlyRecheck {
@@ -45,7 +48,7 @@ impl FinalCheck {
         if !rtt.is_zero() {
             self.early_recheck = EarlyRecheck::Due(facts.now + rtt / 4);
         }
-        planted!(OneEarlyRefusalSuffices => self.early_recheck = EarlyRecheck::Refused);
+        planted!(OneEarlyRefusalSuffices => self.early_recheck = EarlyRecheck::Refused(Timestamp::FAR_FUTURE));
     }
 
     pub(in crate::health) const fn early_recheck_at(&self) -> Timestamp {
@@ -75,7 +78,7 @@ impl FinalCheck {
                 return Some(Verdict::Alive);
             }
             ProbeOutcome::Refused if self.outcome == Some(outcome) => {
-                self.early_recheck = EarlyRecheck::Refused
+                self.early_recheck = EarlyRecheck::Refused(facts.now)
             }
             // It has overtaken the first probe, so it takes that one's place.
             ProbeOutcome::Refused => self.handle_refusal(facts),
@@ -87,7 +90,10 @@ impl FinalCheck {
 
     /// Whether the recheck is due, but the early one has already been refused in its place.
     pub(super) fn is_rechecked_early(&self, facts: &Facts) -> bool {
+        let EarlyRecheck::Refused(refused_at) = self.early_recheck else { return false };
+        // The report may be late, or this process may have stood still. A proxy can be back by then.
+        let is_fresh = facts.now.since(refused_at) <= self.round_trip(facts) * FRESH_ROUND_TRIPS;
         let is_due = matches!(self.stage, Stage::Grace { ends } if ends <= facts.now);
-        is_due && self.early_recheck == EarlyRecheck::Refused && self.needs_no_grace(facts)
+        is_fresh && is_due && self.needs_no_grace(facts)
     }
 }
