@@ -23,6 +23,8 @@ const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_secs(60);
 /// How long before and after a story the troubles of the member asked are part of it.
 const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
+const ASK_ELSEWHERE: &str = "Another member may have seen why: ask on its host.";
+
 /// The story of `name`: from its last removal on, or all that is remembered if it never was removed. `None` if nothing is known.
 pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Story> {
     let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,7 +52,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         let is_untroubled =
             now.service.is_none_or(|it| it == Service::Serving) && now.doubted_after_ms.is_none();
         // Old troubles would distract from a present one.
-        if is_untroubled && !now.is_in_doubt(name) {
+        if is_untroubled && !now.is_in_doubt() {
             let past = match end {
                 Some(end) => return_after(name, end, &absences, now),
                 None => Words::new(past_without_removal(&events, entered, now), None),
@@ -183,6 +185,12 @@ fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> W
 /// The sentences on a member that is back after the departure `end`, each after a space.
 fn return_after(name: &str, end: &Event, absences: &[Absence], now: Now<'_>) -> Words {
     let view = now.joined_in.unwrap_or_default();
+    // Our own absence from the cluster says nothing about a member that stayed in it.
+    if matches!(&end.kind, Kind::ViewInstalled { changes, .. } if changes.gone.iter().any(|it| it == name)) {
+        let text =
+            format!(" It is a member since view {view}, but {} missed it {} ago.", now.me, now.age(end));
+        return Words::new(text, Some(ASK_ELSEWHERE.into()));
+    }
     let has_newer_trouble = absences.last().is_some_and(|it| it.at > end.at);
     if has_left(name, end) || has_newer_trouble {
         return Words::new(format!(" It is a member again, since view {view}."), None);
@@ -242,8 +250,8 @@ fn ended_how(name: &str, event: &Event, now: Now<'_>) -> Words {
             Some(format!("Look at the log of {name}. If it kept running, look at its network to {me}.")),
         ),
         None => Words::new(
-            format!("it was gone {ago} ago, when {me} caught up with the others"),
-            Some("Another member may have seen why: ask on its host.".into()),
+            format!("it was missing {ago} ago, when {me} joined a cluster again"),
+            Some(ASK_ELSEWHERE.into()),
         ),
     }
 }

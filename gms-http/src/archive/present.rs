@@ -36,9 +36,9 @@ pub(crate) struct Now<'a> {
 }
 
 impl Now<'_> {
-    /// Whether the member that answers can't vouch for the member `name` of its view.
-    pub(super) fn is_in_doubt(self, name: &str) -> bool {
-        self.is_cut_off || self.alone_for_ms.is_some() || (self.has_split_off && name == self.me)
+    /// Whether the member that answers can't vouch for the members of its view.
+    pub(super) const fn is_in_doubt(self) -> bool {
+        self.is_cut_off || self.alone_for_ms.is_some() || self.has_split_off
     }
 
     /// Says how long it is since a Unix time in microseconds.
@@ -79,13 +79,8 @@ pub(super) fn of_member(memory: &Memory, name: &str, refusal: Option<&Event>, no
         );
         return Words::new(text, Some(check_own_network(me)));
     }
-    if absence.is_none() && now.is_in_doubt(name) {
-        let split = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Excluded { .. }));
-        let ago = split.map_or_else(String::new, |split| format!(" {} ago", now.age(split)));
-        let text = format!(
-            "{name} went on without the others{ago}, so it can't know whether they still send it requests."
-        );
-        return Words::new(text, Some(check_own_network(name)));
+    if absence.is_none() && now.has_split_off {
+        return split_off(memory, name, now);
     }
     let check = now.doubted_after_ms.map(|ms| format!("is being checked, after {} of silence", spoken(ms)));
     match (absence, check) {
@@ -155,6 +150,20 @@ fn lasting(memory: &Memory, name: &str, now: Now<'_>) -> String {
     format!(" for {bound}{}", now.since(start.at_us))
 }
 
+/// The present of a serving member, on a side that has gone on without half of a members-only cluster.
+fn split_off(memory: &Memory, name: &str, now: Now<'_>) -> Words {
+    let me = now.me;
+    let split = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Excluded { .. }));
+    let ago = split.map_or_else(String::new, |split| format!(" {} ago", now.age(split)));
+    let doubt = format!("{me} went on without the others{ago}, so it can't know whether they still send");
+    let text = if name == me {
+        format!("{doubt} it requests.")
+    } else {
+        format!("{name} serves on this side. But {doubt} {name} requests.")
+    };
+    Words::new(text, Some(check_own_network(me)))
+}
+
 fn without_majority(
     memory: &Memory,
     name: &str,
@@ -163,6 +172,7 @@ fn without_majority(
     now: Now<'_>,
 ) -> Words {
     let me = now.me;
+    let quiet_for = lasting(memory, name, now);
     let lasting = majority_lost(memory).map_or_else(String::new, |lost| format!(" for {}", now.age(lost)));
     let cut = format!("{me} has had no contact with a majority of the voters{lasting}");
     let text = match (refusal, absence) {
@@ -171,6 +181,10 @@ fn without_majority(
              It stays listed, because {cut}.",
             now.age(refusal)
         ),
+        // From the small side of a cut, the healthy members are the quiet ones.
+        (None, Some(_)) if now.service == Some(Service::Quiet) => {
+            format!("{me} can't know whether {name} serves: {name} has been quiet{quiet_for}, but {cut}.")
+        }
         (None, Some(absence)) => format!("{} That may be outdated, because {cut}.", absence.text),
         (None, None) => format!("{cut}, so it can't know whether {}.", unknown(name, me)),
     };

@@ -21,6 +21,9 @@ const NOW: Now<'static> = Now {
     is_outside: false,
 };
 
+const QUIET_WITHOUT_MAJORITY: &str =
+    "a can't know whether c serves: c has been quiet, but a has had no contact";
+
 fn event(second: u32, name: &str, mut fields: Value) -> Event {
     (fields["at"], fields["event"], fields["me"]) = (json!(at(second)), json!(name), json!("a"));
     sample(fields)
@@ -271,9 +274,7 @@ fn a_late_joiner_vouches_for_nobody() {
         );
         // The refusal says nothing about the new process in a later partition.
         let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
-        assert!(
-            explain(&archive, "c", now).unwrap().summary.starts_with("c does not serve: it has been quiet.")
-        );
+        assert!(explain(&archive, "c", now).unwrap().summary.starts_with(QUIET_WITHOUT_MAJORITY));
     }
 }
 
@@ -293,7 +294,7 @@ fn a_death_without_a_majority_blames_no_link() {
     assert!(story.summary.starts_with("c does not serve: it refused a connection 59.0 s ago"), "{story:?}");
     assert!(!story.advice.join(" ").contains("link"), "{story:?}");
     archive.remember(&event(2, "member_cleared", json!({ "member": "c", "by": "c" })));
-    assert!(explain(&archive, "c", now).unwrap().summary.starts_with("c does not serve: it has been quiet."));
+    assert!(explain(&archive, "c", now).unwrap().summary.starts_with(QUIET_WITHOUT_MAJORITY));
 }
 
 #[test]
@@ -443,4 +444,22 @@ fn a_member_that_goes_on_alone_has_learned_nothing() {
         ["01.000 a dropped out of view 8, because it gave this cluster up for another."]
     );
     assert_eq!(told(&archive, "c", None).1, ["02.000 c was out of reach when a went on in a new cluster."]);
+}
+
+#[test]
+fn a_side_that_has_split_off_speaks_only_for_itself() {
+    let archive = archive(&[
+        event(1, "excluded", json!({ "view": 8, "cause": "other_cluster" })),
+        event(2, "view_installed", json!({ "view": 5, "gone": ["c"] })),
+    ]);
+    let now = Now { joined_in: Some(5), service: Some(Service::Serving), has_split_off: true, ..NOW };
+    assert_eq!(
+        explain(&archive, "b", now).unwrap().summary,
+        "b serves on this side. But a went on without the others 59.0 s ago, so it can't know whether they still \
+         send b requests."
+    );
+    assert_eq!(
+        told(&archive, "c", Some(3)).0,
+        "c serves. It is a member since view 3, but a missed it 58.0 s ago."
+    );
 }
