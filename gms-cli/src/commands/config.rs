@@ -60,8 +60,11 @@ fn named_file() -> Option<PathBuf> {
 /// Refuses a file with any mistake, even one that a member only warns about.
 fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     // A pipe can be read only once, so it counts as `gms.toml`.
-    let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::SETTINGS));
+    let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT));
     if let Some(bytes) = read.ok().filter(|bytes| job_file::is_one(bytes)) {
+        let bytes = gms_text::bytes_from(bytes.as_slice(), gms_text::limits::SETTINGS).map_err(|error| {
+            Failure::usage(format!("{} can't be read ({error}): shorten it", file.display()))
+        })?;
         return job_file::check(file, &bytes);
     }
     let is_service = !skip_files && file == Path::new(package::SETTINGS) && package::unit_file().is_some();
@@ -225,6 +228,14 @@ mod tests {
         assert!(refused.sentence.contains("--member-timeout is 1ms"), "{refused}");
         std::fs::write(file.path(), "member_timeout = \"1s\"\nkey = \"/on/another/machine\"").unwrap();
         check(file.path(), true).unwrap();
+    }
+
+    #[test]
+    fn a_job_file_that_is_too_large_is_told_so() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), format!("COMMAND=true\n{}", "# x\n".repeat(300_000))).unwrap();
+        let refused = check(file.path(), true).unwrap_err();
+        assert!(refused.sentence.contains("larger than 1 MiB"), "{refused}");
     }
 
     #[test]

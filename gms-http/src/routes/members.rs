@@ -107,5 +107,10 @@ fn wrong_reason() -> Problem {
 /// The reason in the body, which may be empty.
 fn reason(call: &Call<ReasonRequest>) -> Result<String, Problem> {
     let ask = call.body(r#"send {"reason": "…"} as application/json"#)?;
-    if ask.reason.len() > REASON_BYTES_MAX { Err(wrong_reason()) } else { Ok(ask.reason) }
+    if ask.reason.len() > REASON_BYTES_MAX {
+        return Err(Problem::invalid(format!(
+            "the reason is longer than {REASON_BYTES_MAX} bytes: shorten it"
+        )));
+    }
+    Ok(ask.reason)
 }

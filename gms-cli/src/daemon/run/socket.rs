@@ -34,12 +34,20 @@ pub(super) fn open(path: &Path, mode: u32) -> Result<(UnixListener, SocketFile),
 
 /// Fails if no user could open the socket. It changes nothing, and a member may be using it.
 pub(crate) fn check(path: &Path) -> Result<(), Failure> {
-    SocketAddrUnix::new(path).map_err(|error| explain(path, &error.into()))?;
+    address_of(path).map_err(|error| explain(path, &error))?;
     match path.symlink_metadata() {
         Ok(file) if !file.file_type().is_socket() => Err(explain(path, &ErrorKind::AddrInUse.into())),
         Err(error) if error.kind() == ErrorKind::NotADirectory => Err(explain(path, &error)),
         _ => Ok(()),
     }
+}
+
+fn address_of(path: &Path) -> io::Result<SocketAddrUnix> {
+    // Linux takes one byte more, but `gms` and the clients could not connect to that path.
+    if path.as_os_str().len() > SOCKET_PATH_MAX {
+        return Err(ErrorKind::InvalidFilename.into());
+    }
+    Ok(SocketAddrUnix::new(path)?)
 }
 
 fn explain(path: &Path, error: &io::Error) -> Failure {
@@ -55,7 +63,7 @@ fn explain(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
-    let address = SocketAddrUnix::new(path)?;
+    let address = address_of(path)?;
     path.parent().map(fs::create_dir_all).transpose()?;
     // A killed member leaves its file behind.
     if is_socket(path)

@@ -16,7 +16,7 @@ fn check_refuses_addresses_that_run_refuses() {
         (format!("bind = '{shared}'\nhttp = '{shared}'"), 1, "in use"),
         (format!("{PORTS}socket = 'token'"), 1, "is not a socket"),
         (format!("{PORTS}socket = 'token/gms.sock'"), 1, "can't be opened"),
-        (format!("{PORTS}socket = '{}'", "s".repeat(120)), 1, "too long"),
+        (format!("{PORTS}socket = '{}'", "s".repeat(108)), 1, "too long"),
     ] {
         folder.write("gms.toml", format!("key = 'gms.key'\n{text}"));
         folder.says("config check", 2, mistake);
