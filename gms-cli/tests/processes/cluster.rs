@@ -195,7 +195,7 @@ fn a_member_that_rejoins_learns_who_died_meanwhile() {
     let view = frozen.wait_event("view_installed");
     assert!(view["gone"].to_string().contains("m3"), "{view}");
     let own_story = frozen.get("/v1/explain/m2");
-    assert!(!own_story.to_string().contains("was gone"), "{own_story}");
+    assert!(!own_story.to_string().contains("was missing from the"), "{own_story}");
 }
 
 //= docs/protocol.md#vw-24

@@ -228,25 +228,22 @@ impl Absences {
     pub(super) fn before_departure(&self, name: &str, is_silence_told: bool, now_us: i64) -> String {
         let last = self.members.get(name).and_then(|past| past.kept.last());
         let Some(open) = last.filter(|it| it.end.is_none()) else { return String::new() };
-        let is_news = |cause: &&Cause| match cause {
+        let is_news = |cause: &Cause| match cause {
             Cause::Quiet => !is_silence_told,
-            // The result says more than the wait for it.
-            Cause::Unchecked => !open.causes.contains(&Cause::Failing),
-            Cause::BadLink | Cause::Failing | Cause::Draining => true,
+            Cause::BadLink | Cause::Failing | Cause::Unchecked | Cause::Draining => true,
             Cause::Leaving | Cause::Left | Cause::Removed | Cause::Gone => false,
         };
-        let reasons = reasons(open.causes.iter().filter(is_news));
-        if reasons.is_empty() {
-            return String::new();
-        }
+        let Some(last_news) = open.causes.iter().rposition(is_news) else { return String::new() };
+        // The earlier causes stay, because they may account for most of the time.
+        let reasons = reasons(&open.causes[..=last_news]);
         let bound = if open.is_late.0 { "at least " } else { "" };
         let lasted_ms = u64::try_from(now_us.saturating_sub(open.since_us) / 1000).unwrap_or(0);
         format!(" It has been out of service for {bound}{}: {reasons}.", spoken(lasted_ms))
     }
 }
 
-fn reasons<'a>(causes: impl Iterator<Item = &'a Cause>) -> String {
-    Vec::from_iter(causes.map(|it| it.words().1)).join(", then ")
+fn reasons(causes: &[Cause]) -> String {
+    Vec::from_iter(causes.iter().map(|it| it.words().1)).join(", then ")
 }
 
 impl Past {
@@ -297,7 +294,7 @@ impl Absence {
     }
 
     fn reasons(&self) -> String {
-        reasons(self.causes.iter())
+        reasons(&self.causes)
     }
 
     fn length(&self) -> String {
@@ -473,9 +470,10 @@ mod tests {
             all.before_departure("c", true, change("c", 5, State::Serving).at_us)
         };
         let bad_deploy = [Cause::Left, Cause::Unchecked, Cause::Failing, Cause::Quiet, Cause::Removed];
-        let failed = " It has been out of service for 5.0 s: its health check failed.";
-        assert_eq!(told(&bad_deploy), failed);
-        assert_eq!(told(&bad_deploy[1..]), failed);
+        let failed = "it awaited its first health check, then its health check failed.";
+        let start = " It has been out of service for 5.0 s:";
+        assert_eq!(told(&bad_deploy), format!("{start} it left the cluster, then {failed}"));
+        assert_eq!(told(&bad_deploy[1..]), format!("{start} {failed}"));
         assert_eq!(told(&bad_deploy[3..]), "");
     }
 }

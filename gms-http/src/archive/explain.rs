@@ -23,8 +23,6 @@ const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_secs(60);
 /// How long before and after a story the troubles of the member asked are part of it.
 const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
-const ASK_ELSEWHERE: &str = "Another member may have seen why: ask on its host.";
-
 /// The story of `name`: from its last removal on, or all that is remembered if it never was removed. `None` if nothing is known.
 pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Story> {
     let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
@@ -185,18 +183,17 @@ fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> W
 /// The sentences on a member that is back after the departure `end`, each after a space.
 fn return_after(name: &str, end: &Event, absences: &[Absence], now: Now<'_>) -> Words {
     let view = now.joined_in.unwrap_or_default();
-    // Our own absence from the cluster says nothing about a member that stayed in it.
-    if matches!(&end.kind, Kind::ViewInstalled { changes, .. } if changes.gone.iter().any(|it| it == name)) {
-        let text =
-            format!(" It is a member since view {view}, but {} missed it {} ago.", now.me, now.age(end));
-        return Words::new(text, Some(ASK_ELSEWHERE.into()));
-    }
+    // The member that answers may have been away itself, while this one stayed in the cluster.
+    let may_have_stayed =
+        matches!(&end.kind, Kind::ViewInstalled { changes, .. } if changes.gone.iter().any(|it| it == name));
+    let (again, lead) = if may_have_stayed { ("", "But") } else { (" again,", "Before that,") };
+    let back = format!(" It is a member{again} since view {view}.");
     let has_newer_trouble = absences.last().is_some_and(|it| it.at > end.at);
     if has_left(name, end) || has_newer_trouble {
-        return Words::new(format!(" It is a member again, since view {view}."), None);
+        return Words::new(back, None);
     }
     let how = ended_how(name, end, now);
-    Words { text: format!(" It is a member again, since view {view}. Before that, {}.", how.text), ..how }
+    Words { text: format!("{back} {lead} {}.", how.text), ..how }
 }
 
 fn has_left(name: &str, event: &Event) -> bool {
@@ -250,8 +247,8 @@ fn ended_how(name: &str, event: &Event, now: Now<'_>) -> Words {
             Some(format!("Look at the log of {name}. If it kept running, look at its network to {me}.")),
         ),
         None => Words::new(
-            format!("it was missing {ago} ago, when {me} joined a cluster again"),
-            Some(ASK_ELSEWHERE.into()),
+            format!("it was missing from the view that {me} got {ago} ago"),
+            Some("Another member may have seen why: ask on its host.".into()),
         ),
     }
 }

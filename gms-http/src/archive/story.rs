@@ -110,7 +110,7 @@ fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
     } else if is_in(&changes.gone) && view == 1 {
         format!("{name} was out of reach when {me} went on in a new cluster.")
     } else if is_in(&changes.gone) {
-        format!("{name} was missing when {me} joined a cluster again (view {view}).")
+        format!("{name} was missing from the next view that {me} got (view {view}).")
     } else {
         format!("{name} joined (view {view}).")
     }

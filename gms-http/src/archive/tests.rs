@@ -460,6 +460,6 @@ fn a_side_that_has_split_off_speaks_only_for_itself() {
     );
     assert_eq!(
         told(&archive, "c", Some(3)).0,
-        "c serves. It is a member since view 3, but a missed it 58.0 s ago."
+        "c serves. It is a member since view 3. But it was missing from the view that a got 58.0 s ago."
     );
 }
