@@ -199,12 +199,15 @@ impl QuietLog {
         // These were over before their start was due, so one line tells both.
         let short =
             Vec::from_iter(ended.extract_if(.., |(it, end, _)| it.start == Start::Due && *end == End::Heard));
-        // Such a silence follows one whose start is logged, and precedes one that is still open.
-        let follows_logged = ended.iter().any(|(it, ..)| {
-            it.start == Start::Logged && short.iter().any(|(later, ..)| later.peer.id == it.peer.id)
-        });
+        // Such a silence follows one whose start is logged, but must precede a newer one.
+        let has_short = |it: &Silence| short.iter().any(|(other, ..)| other.peer.id == it.peer.id);
+        let others = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
+        let starts = Vec::from_iter(others.filter(|it| has_short(it)).map(|it| it.start));
+        let comes_last = starts.contains(&Start::Logged) && !starts.contains(&Start::Due);
         let mut short_line = self.short_line(&short);
-        lines.extend(short_line.take_if(|_| !follows_logged));
+        if !comes_last {
+            lines.extend(short_line.take());
+        }
         let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
         let (gray, started): (Vec<_>, Vec<_>) =
             all.filter(|it| it.start == Start::Due).partition(|it| it.is_gray);
@@ -456,14 +459,20 @@ mod tests {
     }
 
     #[test]
-    fn a_short_silence_comes_after_the_end_of_an_earlier_one() {
-        let mut test = Test::new(3);
-        test.step(0, &[2]);
-        test.step(1100, &[2]);
-        test.step(1400, &[]);
-        test.step(1500, &[2]);
-        test.step(1513, &[]);
+    fn a_short_silence_keeps_its_place_among_others() {
+        let lines = |quiet_at_last: &[u8]| {
+            let mut test = Test::new(3);
+            test.step(0, &[2]);
+            test.step(1100, &[2]);
+            test.step(1400, &[]);
+            test.step(1500, &[2]);
+            test.step(1513, &[]);
+            test.step(2000, quiet_at_last);
+            test.step(2500, quiet_at_last)
+        };
         let short = format!("m2 ({}) went quiet and out of service for 13 ms", addr(2));
-        assert_eq!(test.step(2500, &[]), ["m2 answered again after 1.4 s out of service", &short]);
+        assert_eq!(lines(&[]), ["m2 answered again after 1.4 s out of service", &short]);
+        let quiet_again = lines(&[2]);
+        assert!(quiet_again[1].contains("out of service 500 ms ago"), "{quiet_again:?}");
     }
 }
