@@ -467,12 +467,12 @@ mod tests {
             test.step(1400, &[]);
             test.step(1500, &[2]);
             test.step(1513, &[]);
-            test.step(2000, quiet_at_last);
-            test.step(2500, quiet_at_last)
+            test.step(1550, quiet_at_last);
+            test.step(1650, quiet_at_last)
         };
         let short = format!("m2 ({}) went quiet and out of service for 13 ms", addr(2));
         assert_eq!(lines(&[]), ["m2 answered again after 1.4 s out of service", &short]);
         let quiet_again = lines(&[2]);
-        assert!(quiet_again[1].contains("out of service 500 ms ago"), "{quiet_again:?}");
+        assert!(quiet_again[1].contains("out of service 100 ms ago"), "{quiet_again:?}");
     }
 }
