@@ -33,6 +33,9 @@ use super::{request, request_as, step};
 /// three of seven round trips succeed, which is at 35 % loss each way.
 const MISS: u8 = 3;
 const RESPONSE: u8 = 4;
+/// What a gray peer's response takes off, so that it needs more responses than misses. Copies on a stream let
+/// about two in five tests succeed even at 80 % loss in one direction, and a lucky run would end the verdict.
+const GRAY_RESPONSE: u8 = MISS;
 /// The score after a sign of loss. Two responses clear it.
 const DOUBTED: u8 = 6;
 /// From this score on, a link looks bad.
@@ -41,6 +44,8 @@ const SUSPECT: u8 = 12;
 const AFTER_SILENCE: u8 = 15;
 /// The highest score while the fault is probably ours. Otherwise the last peer to recover would be gray.
 const EXCUSED_MAX: u8 = 18;
+/// The score of a gray peer's next incarnation. Nine responses clear it.
+const REJOINED_GRAY: u8 = 27;
 /// The highest score. At 10 % loss each way, one in ten million doubts reaches it.
 const GRAY: u8 = 36;
 /// How many tests may follow the peer's last message. An outage then can't add more than half of [`GRAY`].
@@ -60,8 +65,8 @@ struct Test {
     /// Each test has its own, because a poor link also delivers old responses, as copies on a stream.
     id: RequestId,
     sent_at: Timestamp,
-    /// Whether it has raised the score. A slow response still takes that back.
-    is_missed: bool,
+    /// What its miss has added to the score. A slow response still takes that back.
+    charged: Option<u8>,
 }
 
 /// A link that has shown a sign of loss.
@@ -171,8 +176,8 @@ impl LinkTests {
         for member in facts.others() {
             if let Some((old, _)) = self.removed.remove(&service_key(member)) {
                 let mut doubt = Doubt::new(facts, member);
-                // The link may have been repaired meanwhile, so a few responses clear it.
-                doubt.score = EXCUSED_MAX;
+                // The link may have been repaired meanwhile, so fewer responses clear it.
+                doubt.score = if old.is_gray { REJOINED_GRAY } else { EXCUSED_MAX };
                 doubt.is_gray = old.is_gray;
                 doubt.rest(facts);
                 self.doubts.insert(member.id, doubt);
@@ -259,7 +264,7 @@ impl LinkTests {
                 break;
             }
             self.tests_sent += 1;
-            let test = Test { id: RequestId(self.tests_sent), sent_at: facts.now, is_missed: false };
+            let test = Test { id: RequestId(self.tests_sent), sent_at: facts.now, charged: None };
             request_as(test.id, *id, out);
             doubt.pending.push(test);
             doubt.tested_at = facts.now;
@@ -297,8 +302,9 @@ impl Doubt {
     fn count_response(&mut self, facts: &Facts, id: RequestId) {
         self.drop_lost_tests(facts);
         let Some(place) = self.pending.iter().position(|test| test.id == id) else { return };
-        let refund = if self.pending.remove(place).is_missed { MISS } else { 0 };
-        self.score = self.score.saturating_sub(RESPONSE + refund);
+        let refund = self.pending.remove(place).charged.unwrap_or(0);
+        let credit = if self.is_gray { GRAY_RESPONSE } else { RESPONSE };
+        self.score = self.score.saturating_sub(credit + refund);
         if self.score == 0 {
             self.is_gray = false;
         }
@@ -306,9 +312,10 @@ impl Doubt {
 
     fn count_misses(&mut self, facts: &Facts) {
         for test in &mut self.pending {
-            if !test.is_missed && facts.now.since(test.sent_at) >= spacing(facts) {
-                test.is_missed = true;
-                self.score = GRAY.min(self.score + MISS);
+            if test.charged.is_none() && facts.now.since(test.sent_at) >= spacing(facts) {
+                let charge = MISS.min(GRAY - self.score);
+                test.charged = Some(charge);
+                self.score += charge;
                 self.troubled_at = facts.now;
             }
         }
