@@ -88,6 +88,10 @@ impl EarlyWarning {
         if !contact.fresh || contact.flags.sick {
             return;
         }
+        if self.own.needs_response(facts, contact) {
+            self.own.demand_response(facts, contact.from);
+            return;
+        }
         if self.own.handle_contact(facts, contact) {
             self.announcer.handle_return(facts, contact.from);
         }

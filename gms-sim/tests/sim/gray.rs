@@ -82,6 +82,52 @@ fn a_deaf_host_is_found_without_mutual_heartbeats() {
 }
 
 #[test]
+//= docs/protocol.md#fd-39
+#[ignore = "slow, so .ci/run runs it"]
+fn a_deaf_host_cannot_stay_in_by_its_own_polls() {
+    let mut world = followed(36);
+    let [host, _] = polled_and_successor(&world);
+    world.follow_list_on(host);
+    // Each turn meets the polls at another moment.
+    for turn in 0..8 {
+        world.pass(seconds(12) + millis(370) * turn);
+        assert!(world.serving_on(3).contains(&host), "turn {turn}");
+        world.inflict(Fault::HostLoss { host, inward: 1.0, outward: 0.0 });
+        world.pass(seconds(5));
+        assert_eq!(share_served(&mut world, host, 4), 0.0, "turn {turn}");
+        world.inflict(Fault::Heal);
+    }
+}
+
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+fn a_polling_host_that_never_heard_the_follower_stays_out() {
+    let mut world = World::new(scenario(36, 0, Vec::new()), Vec::new()).expect("a valid scenario");
+    world.pass(T);
+    let [host, _] = polled_and_successor(&world);
+    world.inflict(Fault::Cut { from: 3, to: host });
+    world.follow_list_on(host);
+    world.follow_list_on(3);
+    world.pass(seconds(7));
+    assert_eq!(share_served(&mut world, host, 20), 0.0);
+    world.inflict(Fault::Heal);
+    world.wait(seconds(12), |world| world.serving_on(3).contains(&host));
+}
+
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+fn members_that_all_poll_keep_each_other_amid_mild_loss() {
+    let mut world = followed(36);
+    (0..36).for_each(|host| world.follow_list_on(host));
+    world.pass(T * 2);
+    world.inflict(Fault::Loss { share: 0.1 });
+    for _ in 0..300 {
+        world.pass(millis(100));
+        assert!((0..36).all(|host| world.serving_on(host).len() == 36));
+    }
+}
+
+#[test]
 fn a_gray_host_is_found_amid_mild_loss() {
     let mut world = followed(5);
     world.inflict(Fault::Loss { share: 0.1 });

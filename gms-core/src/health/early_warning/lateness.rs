@@ -177,6 +177,20 @@ impl Lateness {
         self.deadlines = deadlines;
     }
 
+    /// Whether the sender must respond before it counts as heard. Otherwise a deaf peer's own polls would
+    /// keep putting its deadline off.
+    pub(super) fn needs_response(&self, facts: &Facts, contact: &Contact) -> bool {
+        self.asks && self.deaf_since.is_none() && self.polls.may_be_deaf(facts, contact)
+    }
+
+    /// Makes a peer late at once, unless it is late or silent already.
+    pub(super) fn demand_response(&mut self, facts: &Facts, id: MemberId) {
+        self.drop_met_deadlines(facts);
+        if self.is_on_time(&id) {
+            self.make_late(facts, id);
+        }
+    }
+
     /// Handles a new message from a peer. Returns whether that peer was silent.
     pub(super) fn handle_contact(&mut self, facts: &Facts, contact: &Contact) -> bool {
         self.last_sender = Some(contact.from);
@@ -302,6 +316,14 @@ impl Lateness {
     }
 
     fn find_late_peers(&mut self, facts: &Facts) {
+        while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
+            self.make_late(facts, id);
+            self.polls.handle_late(&id);
+            self.drop_met_deadlines(facts);
+        }
+    }
+
+    fn make_late(&mut self, facts: &Facts, id: MemberId) {
         let interval = facts.timing().heartbeat_interval;
         let (mut next_at, mut witness_after, mut attempts) = (facts.now, facts.now, 0);
         if !self.asks {
@@ -312,20 +334,16 @@ impl Lateness {
             next_at = facts.now + interval * (MISSED_WITHOUT_REQUESTS - 1);
             (witness_after, attempts) = (next_at, ATTEMPTS / 2);
         }
-        while let Some((_, id)) = self.deadlines.pop_if(|(at, _)| *at <= facts.now) {
-            let may_ask = self.asks;
-            self.late.push(LatePeer {
-                id,
-                attempts,
-                requests: 0,
-                may_ask,
-                next_at,
-                witness_after,
-                is_witnessed: false,
-            });
-            self.polls.handle_late(&id);
-            self.drop_met_deadlines(facts);
-        }
+        let may_ask = self.asks;
+        self.late.push(LatePeer {
+            id,
+            attempts,
+            requests: 0,
+            may_ask,
+            next_at,
+            witness_after,
+            is_witnessed: false,
+        });
     }
 
     /// Drops deadlines until the earliest one is that of a peer which is still unheard.

@@ -124,6 +124,24 @@ impl Polls {
         }
     }
 
+    /// Whether a polled peer has sent this message unasked, and has missed our last datagram or acked none.
+    //= docs/protocol.md#fd-39
+    pub(super) fn may_be_deaf(&self, facts: &Facts, contact: &Contact) -> bool {
+        if contact.answers != Answers::Nothing || !self.peers.contains_key(&contact.from) {
+            return false;
+        }
+        let Some(index) = facts.view.place(&contact.from) else { return false };
+        let record = facts.contacts.at(index);
+        // An older release sends its heartbeats unasked, and would not report that our datagrams are blocked.
+        if record.is_expected() || reach::expects_all(&facts.view, index) {
+            return false;
+        }
+        let has_missed = record.link().lacks_ack() || record.acked(|_| true).is_none();
+        // The link's sample outlasts a new ack for a moment, in which two members would keep asking each other.
+        let is_ack_old = facts.now.since(record.unacked_since()) > facts.timing().heartbeat_interval;
+        has_missed && is_ack_old
+    }
+
     /// Takes the exchange back from a peer that is late.
     pub(super) fn handle_late(&mut self, id: &MemberId) {
         if let Some(poll) = self.peers.get_mut(id) {
