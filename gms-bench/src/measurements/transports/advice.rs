@@ -129,6 +129,7 @@ mod tests {
         let isolated = Run { healthy_isolated: 1, ..sound.clone() };
         for (udp, quic, start, end) in [
             (&failed, &sound, "Only QUIC finished", TAKE_QUIC),
+            (&failed, &removed, "Only QUIC finished its run. QUIC harmed", TAKE_QUIC),
             (&removed, &sound, "Neither", TAKE_QUIC),
             (&isolated, &sound, "Neither", TAKE_QUIC),
             (&sound, &removed, "Neither", TAKE_UDP),
