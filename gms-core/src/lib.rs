@@ -45,7 +45,7 @@
 //! 5. If that check fails, a majority of the voters agrees on a view without the suspect.
 //!
 //! A lost host is removed after about 1.25 member timeouts. A killed process is removed within
-//! milliseconds if its host still refuses TCP connections. A member that is only cut off loses its
+//! a few round trips if its host still refuses TCP connections. A member that is only cut off loses its
 //! [`Lease`] before the others can remove it for silence.
 //!
 //! # What is built on that

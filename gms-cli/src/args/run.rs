@@ -198,7 +198,7 @@ pub(crate) struct TimingArgs {
     /// Silence after which a member is checked [default: 5s]
     ///
     /// All other timing follows from this value, which wins over `--profile`. It matters when a host or
-    /// the network fails. A killed process is dropped within milliseconds, whatever the timeout.
+    /// the network fails. A killed process is dropped within a few round trips, whatever the timeout.
     #[arg(long, env = "GMS_MEMBER_TIMEOUT", value_name = "TIME", value_parser = values::duration, help_heading = None)]
     pub(crate) member_timeout: Option<Duration>,
     /// Time between heartbeats [default: member timeout / 5]
@@ -469,7 +469,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) struct SentinelArgs {
     /// Kill this process if it hangs or is stopped for this long
     ///
-    /// The others then drop it within milliseconds, instead of after the member timeout. Allow for the
+    /// The others then drop it like a killed one, instead of after the member timeout. Allow for the
     /// longest pause of a busy machine: 1s is a good start.
     #[arg(long, env = "GMS_HANG_TIMEOUT", value_name = "TIME", default_value = "never", value_parser = values::or_off(values::hang_timeout), hide_short_help = true)]
     pub(crate) hang_timeout: OrOff,
