@@ -88,11 +88,11 @@ impl EarlyWarning {
         if !contact.fresh || contact.flags.sick {
             return;
         }
-        if self.own.needs_response(facts, contact) {
+        // Followers avoid an unproven peer anyway, and each further warning would end with its next poll.
+        let is_trusted = self.tests_links(facts) && !self.link_tests.is_unproven(&contact.from);
+        if is_trusted && self.own.needs_response(facts, contact) {
             self.own.demand_response(facts, contact.from);
-            return;
-        }
-        if self.own.handle_contact(facts, contact) {
+        } else if self.own.handle_contact(facts, contact) {
             self.announcer.handle_return(facts, contact.from);
         }
         self.lists.handle_contact(&contact.from);

@@ -113,6 +113,10 @@ impl LinkTests {
         self.doubts.iter().filter(|(_, doubt)| doubt.is_unproven).map(|(id, _)| *id)
     }
 
+    pub(super) fn is_unproven(&self, id: &MemberId) -> bool {
+        self.doubts.get(id).is_some_and(|doubt| doubt.is_unproven)
+    }
+
     /// Handles any message from a peer. Call it before `own` has seen the message.
     pub(super) fn handle_contact(
         &mut self,

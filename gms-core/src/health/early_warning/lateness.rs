@@ -177,13 +177,14 @@ impl Lateness {
         self.deadlines = deadlines;
     }
 
-    /// Whether the sender must respond before it counts as heard. Otherwise a deaf peer's own polls would
-    /// keep putting its deadline off.
+    /// Whether the sender must respond, or become silent. Otherwise a deaf peer's own polls would keep
+    /// putting its deadline off.
     pub(super) fn needs_response(&self, facts: &Facts, contact: &Contact) -> bool {
-        self.asks && self.deaf_since.is_none() && self.polls.may_be_deaf(facts, contact)
+        let may_ask = self.asks && self.deaf_since.is_none();
+        may_ask && !self.silent.contains(&contact.from) && self.polls.may_be_deaf(facts, contact)
     }
 
-    /// Makes a peer late at once, unless it is late or silent already.
+    /// Makes a peer late at once, unless it is late already.
     pub(super) fn demand_response(&mut self, facts: &Facts, id: MemberId) {
         self.drop_met_deadlines(facts);
         if self.is_on_time(&id) {
