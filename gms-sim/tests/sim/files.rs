@@ -92,6 +92,16 @@ fn rare_moments_of_outages_stay_fixed() {
     in_parallel(&days, assert_holds);
 }
 
+/// In these days, a lucky run of responses cleared a gray host, or a deaf host stayed in by its own polls.
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+//= docs/protocol.md#fd-42
+fn rare_moments_of_gray_hosts_stay_fixed() {
+    let names = ["followers-917000413", "followers-917000843", "followers-917000157"];
+    let days = names.map(|name| (name.to_owned(), load(format!("regressions/days/{name}.toml")).0));
+    in_parallel(&days, assert_holds);
+}
+
 #[test]
 //= docs/protocol.md#fd-36
 fn a_slow_spell_delays_no_later_warning() {
