@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills gray large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -180,7 +180,6 @@ outages() {
     compile
     released 0.1.8 GMS_RELEASED_0_1_8
     python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
-    python_step 40m "outages: gray hosts" env AT_ONCE=4 deploy/tests/gray.py "$gms"
     python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
 }
 
@@ -352,6 +351,14 @@ kills() {
     release_files
     python_step 20m "kills: all" deploy/tests/kills.py "$target"/long/dist/gms-*-linux \
         lost-syn-udp lost-syn-quic no-tcp renewal renewal-no-icmp renewed-restart
+    sed 's/^/     /' "$log"
+}
+
+# Lossy and deaf hosts, among 5 and 36. Unoptimised, two clusters of 36 fill two cores.
+gray() {
+    is_root || { not_here "gray: all" "needs root" && return; }
+    release_files
+    python_step 20m "gray: all" env AT_ONCE=6 deploy/tests/gray.py "$target"/long/dist/gms-*-linux
     sed 's/^/     /' "$log"
 }
 
