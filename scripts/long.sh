@@ -11,7 +11,7 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills gray large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills gray large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -158,13 +158,18 @@ replicas() {
     is_root || { not_here "replicas: all" "needs root" && return; }
     compile
     released 0.1.5 GMS_RELEASED_0_1_5
+    python_step 20m "replicas: all" env JOINS=80 deploy/tests/replicas.py "$gms"
+}
+
+# Second clusters, and members only. Beside the part above, they would starve its members on two slow cores.
+reunions() {
+    is_root || { not_here "reunions: all" "needs root" && return; }
+    compile
     released 0.1.6 GMS_RELEASED_0_1_6
     released 0.1.7 GMS_RELEASED_0_1_7
     released 0.1.8 GMS_RELEASED_0_1_8
     released 0.1.9 GMS_RELEASED_0_1_9
-    beside python_step 20m "replicas: one cluster" env JOINS=80 deploy/tests/replicas.py "$gms"
-    beside python_step 20m "replicas: reunions and members only" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
-    together
+    python_step 20m "reunions: all" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
 }
 
 # Each half-right --join, rolled out to a running cluster.
