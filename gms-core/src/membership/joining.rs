@@ -365,6 +365,8 @@ impl Joining {
         if self.joiner.seeds.give_up_learned_list(now) {
             // The seed indexes of earlier frames refer to the old list.
             self.sent = SentFrames::default();
+            // A guest's record names its cluster's list, which the next cluster would call outdated.
+            self.joiner.me.started_with = self.joiner.seeds.list().tag();
         }
         if let Some(newer) = self.joiner.seeds.newer_list(now, &self.joiner.timing)
             && stored_seeds::may_adopt(&self.joiner.me, self.joiner.seeds.list(), &newer)
