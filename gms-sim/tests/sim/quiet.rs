@@ -126,10 +126,21 @@ fn lists_stay_true_at_twenty_percent_loss() {
         // One member in 125 loses all three copies of a correction. If a second voter then errs about the
         // same peer, it warns briefly. A list that most voters got wrong would reach all members.
         assert!(all_told("Quiet") * 50 < n, "{} false warnings among {n}", all_told("Quiet"));
-        clear_log();
-        world.inflict(Fault::Down { host: n - 1 });
-        world.pass(seconds(2));
-        assert!(all_told("Quiet") * 1_000 >= (n - 1) * 999, "{} of {n}", all_told("Quiet"));
+        // A few members in 10 000 miss every copy of two voters' lists. Among 1024, one loss is too small
+        // a sample to tell that from the limit. In a smaller cluster, the limit allows no miss at all.
+        let losses = if n > 1_000 { 5 } else { 1 };
+        let (mut warned, mut survivors) = (0, 0);
+        for lost in (n - losses..n).rev() {
+            clear_log();
+            world.inflict(Fault::Down { host: lost });
+            world.pass(seconds(2));
+            warned += all_told("Quiet");
+            survivors += lost;
+            // The next loss follows the removal, at another moment of the heartbeat interval.
+            world.pass(T * 2 + millis(200));
+        }
+        println!("{warned} of {survivors} warnings came in time among {n}");
+        assert!(warned * 1_000 >= survivors * 999, "{warned} of {survivors} among {n}");
     }
 }
 
