@@ -7,11 +7,11 @@
 #   scripts/long.sh 'PART: STEP'      the steps whose names start like this
 #
 # A failure ends only its part. A part that has passed on the same files is skipped: remove target/long to repeat it.
-# BUDGET is the number of seconds for which fuzz, sweeps and nemesis each search, from new random seeds.
+# BUDGET is the number of seconds for which fuzz, sweeps, nemesis and mixed each search, from new random seeds.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
-PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis planted warnings sweeps artifacts releases ordinary joins kills gray large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -240,43 +240,48 @@ fuzz() {
     python_step 10m "fuzz: schemathesis" env GMS="$gms" "FUZZ_SEED=$seed" scripts/schemathesis.sh
 }
 
-# Each run has its own namespaces. Seeds that follow each other draw different networks.
-# All sixteen at once would starve two slow cores for seconds, so they run in two groups, which must fit the part's time.
+# The nemesis runs in two groups, which must fit the part's time. Eight clusters at once can starve their voters on two
+# cores. Each run has its own namespaces, and seeds that follow each other draw different networks.
+nemesis_time=$((budget < 480 ? budget : 480))s
+crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "$nemesis_time")
+
 nemesis() {
-    local seconds=$((budget < 480 ? budget : 480))
-    local service=('An owner within .* under faults' --for "${seconds}s")
-    local crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "${seconds}s")
-    local status=('After a yes of --without' --status --for "${seconds}s")
-    local copies=('A job runs if most hosts' --crontabs --for "${seconds}s")
+    local service=('An owner within .* under faults' --for "$nemesis_time")
+    local status=('After a yes of --without' --status --for "$nemesis_time")
+    local copies=('A job runs if most hosts' --crontabs --for "$nemesis_time")
     # Of two seeds that are six apart, one trusts DNS and the other has an operator.
-    local replicas=('The job has an owner in time after a death' --replicas --for "${seconds}s")
+    local replicas=('The job has an owner in time after a death' --replicas --for "$nemesis_time")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
-    released 0.1.3 GMS_RELEASED_0_1_3
-    released 0.1.4 GMS_RELEASED_0_1_4
-    released 0.1.5 GMS_RELEASED_0_1_5
-    released 0.1.6 GMS_RELEASED_0_1_6
-    released 0.1.7 GMS_RELEASED_0_1_7
-    released 0.1.8 GMS_RELEASED_0_1_8
-    released 0.1.9 GMS_RELEASED_0_1_9
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
-    beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
-    beside nemesis_step "nemesis: with 0.1.3" "${crontab[@]}" --seed $((seed + 4)) --older-gms "$GMS_RELEASED_0_1_3"
     beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
-    beside nemesis_step "nemesis: with 0.1.6" "${crontab[@]}" --seed $((seed + 11)) --older-gms "$GMS_RELEASED_0_1_6"
-    beside nemesis_step "nemesis: with 0.1.8" "${crontab[@]}" --seed $((seed + 13)) --older-gms "$GMS_RELEASED_0_1_8"
-    together
-    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
-    beside nemesis_step "nemesis: with 0.1.4" "${crontab[@]}" --seed $((seed + 5)) --older-gms "$GMS_RELEASED_0_1_4"
-    beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
-    beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
-    beside nemesis_step "nemesis: with 0.1.5" "${crontab[@]}" --seed $((seed + 9)) --older-gms "$GMS_RELEASED_0_1_5"
-    beside nemesis_step "nemesis: with 0.1.7" "${crontab[@]}" --seed $((seed + 12)) --older-gms "$GMS_RELEASED_0_1_7"
-    beside nemesis_step "nemesis: with 0.1.9" "${crontab[@]}" --seed $((seed + 14)) --older-gms "$GMS_RELEASED_0_1_9"
     together
+    beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
+    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
+    beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
+    beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
+    together
+}
+
+# The nemesis, in clusters where some members run a release.
+mixed() {
+    local patch
+    is_root || { not_here "mixed: all" "needs root" && return; }
+    compile
+    for patch in {3..9}; do released "0.1.$patch" "GMS_RELEASED_0_1_$patch"; done
+    for patch in 3 5 7 9; do beside nemesis_with_release $patch; done
+    together
+    for patch in 4 6 8; do beside nemesis_with_release $patch; done
+    together
+}
+
+# nemesis_with_release PATCH: a crontab on today's program and on 0.1.PATCH.
+nemesis_with_release() {
+    local older=GMS_RELEASED_0_1_$1
+    nemesis_step "mixed: with 0.1.$1" "${crontab[@]}" --seed $((seed + $1)) --older-gms "${!older}"
 }
 
 # sim_step NAME FILTER…: these tests of the simulator, at their full size. All of them would not fit one part.
