@@ -202,7 +202,7 @@ fn the_commands_work_with_release_0_1_1() {
         ("why old", 0, "old is a member"),
         ("why web", 1, "too old"),
         ("roles forget web", 1, "too old"),
-        ("drain", 0, "old hands"),
+        ("drain", 0, "old drains"),
         ("status", 1, "web has no owner."),
     ] {
         expect(&old.http, line, code, text);
