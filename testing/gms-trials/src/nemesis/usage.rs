@@ -3,6 +3,10 @@
 //! Both are sampled after each round of faults. Some growth is normal while bounded histories and
 //! connection pools fill. So only a minimum that keeps rising beyond an allowance counts as a leak.
 
+use std::collections::HashSet;
+use std::path::PathBuf;
+use std::{fmt, fs, io};
+
 use super::report::{Check, Report, Verdict};
 use crate::harness::Process;
 
@@ -27,8 +31,7 @@ impl Usage {
         // at will.
         let memory = member.status("RssAnon:");
         self.memory_kib.extend(memory.and_then(|text| text.strip_suffix(" kB")?.parse::<u64>().ok()));
-        self.descriptors
-            .extend(std::fs::read_dir(format!("/proc/{}/fd", member.pid)).map(|all| all.count() as u64));
+        self.descriptors.extend(own_descriptors(member.pid));
     }
 
     /// The newest sample, for the journal.
@@ -43,6 +46,29 @@ impl Usage {
             levels_off(&self.descriptors, DESCRIPTORS, &format!("the descriptor count of {member}"));
         report.add(Check::Descriptors, descriptors);
     }
+}
+
+/// Counts a member's descriptors, without those that its clients hold open. Followers move between
+/// members after a fault, and a dozen that arrive in one round would look like a leak.
+fn own_descriptors(pid: impl fmt::Display) -> io::Result<u64> {
+    let clients = open_to_clients(&pid)?;
+    let files = fs::read_dir(format!("/proc/{pid}/fd"))?.filter_map(|fd| fs::read_link(fd.ok()?.path()).ok());
+    Ok(files.filter(|file| !clients.contains(file)).count() as u64)
+}
+
+/// Returns the established loopback connections on a member's host, as `/proc/PID/fd` names them.
+/// A connection that its client has closed is no longer established, so a leak of those still counts.
+fn open_to_clients(pid: impl fmt::Display) -> io::Result<HashSet<PathBuf>> {
+    const ESTABLISHED: &str = "01";
+    let loopback = format!("{:08X}:", u32::from_ne_bytes([127, 0, 0, 1]));
+    let table = fs::read_to_string(format!("/proc/{pid}/net/tcp"))?;
+    let sockets = table.lines().filter_map(|row| match row.split_whitespace().collect::<Vec<_>>()[..] {
+        [_, _, remote, ESTABLISHED, _, _, _, _, _, inode, ..] if remote.starts_with(&loopback) => {
+            Some(format!("socket:[{inode}]").into())
+        }
+        _ => None,
+    });
+    Ok(sockets.collect())
 }
 
 /// Compares the minimum of each third of the samples. Peaks pass, but a leak keeps raising the
@@ -67,7 +93,23 @@ fn levels_off(samples: &[u64], allowance: u64, what: &str) -> Verdict {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read as _;
+    use std::net::{TcpListener, TcpStream};
+    use std::os::fd::AsRawFd as _;
+
     use super::*;
+
+    #[test]
+    fn a_connection_is_excused_only_while_its_client_holds_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut served, _) = listener.accept().unwrap();
+        let socket = fs::read_link(format!("/proc/self/fd/{}", served.as_raw_fd())).unwrap();
+        assert!(open_to_clients("self").unwrap().contains(&socket));
+        drop(client);
+        assert_eq!(served.read(&mut [0]).unwrap(), 0);
+        assert!(!open_to_clients("self").unwrap().contains(&socket));
+    }
 
     #[test]
     fn only_a_rising_floor_is_a_leak() {
