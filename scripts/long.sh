@@ -240,9 +240,9 @@ fuzz() {
     python_step 10m "fuzz: schemathesis" env GMS="$gms" "FUZZ_SEED=$seed" scripts/schemathesis.sh
 }
 
-# The nemesis runs in two groups, which must fit the part's time. Eight clusters at once can starve their voters on two
-# cores. Each run has its own namespaces, and seeds that follow each other draw different networks.
-nemesis_time=$((budget < 480 ? budget : 480))s
+# The nemesis runs in up to three groups, which must fit the part's time. Each run has its own namespaces, and seeds that
+# follow each other draw different networks.
+nemesis_time=$((budget < 330 ? budget : 330))s
 crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "$nemesis_time")
 
 nemesis() {
@@ -255,14 +255,16 @@ nemesis() {
     compile
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
     beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
-    beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     together
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
     beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
-    beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
     beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
+    together
+    # Beside four other clusters on two cores, these starve when they all start again, and then have no owner in time.
+    beside nemesis_step "nemesis: replicas over udp" "${replicas[@]}" --seed $((seed + 10))
+    beside nemesis_step "nemesis: replicas over quic" "${replicas[@]}" --seed $((seed + 16)) --transport quic
     together
 }
 
