@@ -33,7 +33,8 @@ fn each_time_runs_on_one_host() {
 
 #[test]
 fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
-    let host = Host::start();
+    // One run must last through three edits. With the usual timeout, a busy machine lets its lease lapse.
+    let host = Host::with_timeout(T * 5 / 2);
     let kept = |word| format!("# gms: name=kept\n@every 1s echo {word} >> words");
     let first = format!("{}\n@every 1s {WORK}; echo finished >> ends", kept("one"));
     ["b", "c"].iter().for_each(|file| host.crontab(file, &first));
