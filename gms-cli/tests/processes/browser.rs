@@ -19,13 +19,27 @@ struct Browser {
     window: String,
 }
 
+/// Starts chromedriver, and returns it with its address.
+fn start_driver() -> (Guard, String) {
+    // It draws a port that is free for IPv6, and exits if another test holds that number for IPv4.
+    for _ in 0..10 {
+        let (driver, lines) = Guard::with_lines(Command::new("chromedriver").arg("--port=0"));
+        let mut said = String::new();
+        for line in lines {
+            if let Some((_, port)) = line.split_once("successfully on port ") {
+                return (driver, format!("127.0.0.1:{}", port.trim_end_matches('.')));
+            }
+            said = line;
+        }
+        assert!(said.contains("port not available"), "chromedriver has ended: {said}");
+    }
+    panic!("chromedriver finds no free port");
+}
+
 impl Browser {
     fn start() -> Self {
         gms_lab::require(&["chromedriver", "--version"]);
-        let (driver, mut lines) = Guard::with_lines(Command::new("chromedriver").arg("--port=0"));
-        let port =
-            lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.to_owned())).unwrap();
-        let addr = format!("127.0.0.1:{}", port.trim_end_matches('.'));
+        let (driver, addr) = start_driver();
         let mut browser = Self { _driver: driver, addr, window: String::new() };
         let mut args =
             vec!["--headless", "--disable-gpu", "--disable-background-networking", "--disable-sync"];
