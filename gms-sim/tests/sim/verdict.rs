@@ -60,6 +60,13 @@ fn jobs_go_on_where_status_says_so() {
     }
 }
 
+/// On this day, one of three voters loses 60 % of its packets, and status is asked there.
+#[test]
+fn a_very_lossy_voter_is_not_counted_on() {
+    let seen = play(3_056_548_510, Day::take_at_word).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(seen.contains(&"status checked a damaged network"), "{seen:?}");
+}
+
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn losing_more_never_improves_the_verdict() {

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Datagrams per loss sample, about four member timeouts by default. One lost datagram is then only
 /// 5 %, and a change still shows soon.
 const WINDOW: u32 = 20;
-/// This many datagrams missing in a row are rarely chance. They suggest an outage.
+/// On a sound link, this many datagrams missing in a row are rarely chance. They suggest an outage.
 const OUTAGE_MIN: u32 = 3;
 /// Loss at which a link becomes lossy: one of the five heartbeats per member timeout.
 const LOSSY: f32 = 0.2;
@@ -64,7 +64,9 @@ impl Link {
     pub(crate) fn count_received(&mut self, gap: u64, overdue: u32) {
         let mut missing = u32::try_from(gap - 1).unwrap_or(u32::MAX);
         self.holes = self.holes.unbounded_shl(missing.saturating_add(1));
-        if missing >= OUTAGE_MIN && overdue > 0 {
+        // Under heavy loss, such gaps are chance. Discounting them would make 60 % look like 50 %.
+        let was_sound = self.loss_in < LOSSY;
+        if missing >= OUTAGE_MIN && overdue > 0 && was_sound {
             // An outage also swallows the requests that it causes. Counting those would make half
             // a second without a network look like a bad link.
             missing = missing.min(overdue);
@@ -175,6 +177,14 @@ mod tests {
             link.count_received(3, 0);
         }
         assert_eq!(link.loss_in(), 0.5);
+    }
+
+    #[test]
+    fn heavy_loss_is_not_taken_for_outages() {
+        let mut link = Link::new();
+        // Three of four datagrams are lost, and only one of those is a heartbeat.
+        (0..20).for_each(|_| link.count_received(4, 1));
+        assert_eq!(link.loss_in(), 0.75);
     }
 
     #[test]
