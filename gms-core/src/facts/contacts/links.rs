@@ -11,8 +11,10 @@ use std::time::Duration;
 /// Datagrams per loss sample, about four member timeouts by default. One lost datagram is then only
 /// 5 %, and a change still shows soon.
 const WINDOW: u32 = 20;
-/// On a sound link, this many datagrams missing in a row are rarely chance. They suggest an outage.
+/// This many datagrams missing in a row suggest an outage. Only under heavy loss are they often chance.
 const OUTAGE_MIN: u32 = 3;
+/// A lossy sample with this many separate gaps shows heavy loss. An outage leaves only one.
+const SCATTERED_MIN: u32 = 3;
 /// Loss at which a link becomes lossy: one of the five heartbeats per member timeout.
 const LOSSY: f32 = 0.2;
 /// A sample is bad from this loss on, and good below half of it.
@@ -25,6 +27,10 @@ const STRIKES_MAX: u8 = 3;
 pub(crate) struct Link {
     received: u32,
     missing: u32,
+    /// The runs of missing datagrams in the current sample.
+    gaps: u32,
+    /// Whether the last sample showed heavy loss, as opposed to an outage.
+    has_heavy_loss: bool,
     /// Bit n is set if the datagram n + 1 numbers before the newest counts as `missing`.
     holes: u64,
     loss_in: f32,
@@ -45,6 +51,8 @@ impl Link {
         Self {
             received: 0,
             missing: 0,
+            gaps: 0,
+            has_heavy_loss: false,
             holes: 0,
             loss_in: 0.0,
             loss_out: 0.0,
@@ -64,18 +72,20 @@ impl Link {
     pub(crate) fn count_received(&mut self, gap: u64, overdue: u32) {
         let mut missing = u32::try_from(gap - 1).unwrap_or(u32::MAX);
         self.holes = self.holes.unbounded_shl(missing.saturating_add(1));
-        // Under heavy loss, such gaps are chance. Discounting them would make 60 % look like 50 %.
-        let was_sound = self.loss_in < LOSSY;
-        if missing >= OUTAGE_MIN && overdue > 0 && was_sound {
+        // Under heavy loss, long gaps are chance. Discounting them would make 60 % look like 50 %.
+        if missing >= OUTAGE_MIN && overdue > 0 && !self.has_heavy_loss {
             // An outage also swallows the requests that it causes. Counting those would make half
             // a second without a network look like a bad link.
             missing = missing.min(overdue);
         }
         self.holes |= !u64::MAX.unbounded_shl(missing);
         self.received += 1;
+        self.gaps += u32::from(missing > 0);
         self.missing = self.missing.saturating_add(missing);
         if self.received.saturating_add(self.missing) >= WINDOW {
             self.loss_in = share(self.missing, self.received.saturating_add(self.missing));
+            self.has_heavy_loss = self.loss_in >= LOSSY && self.gaps >= SCATTERED_MIN;
+            self.gaps = 0;
             self.received = 0;
             self.missing = 0;
             self.holes = 0;
@@ -185,6 +195,19 @@ mod tests {
         // Three of four datagrams are lost, and only one of those is a heartbeat.
         (0..20).for_each(|_| link.count_received(4, 1));
         assert_eq!(link.loss_in(), 0.75);
+    }
+
+    #[test]
+    fn outages_in_a_row_are_not_taken_for_heavy_loss() {
+        let mut link = Link::new();
+        let mut sample = |missing: u64, overdue: u32| {
+            link.count_received(missing + 1, overdue);
+            (overdue + 1..WINDOW).for_each(|_| link.count_received(1, 0));
+            link.loss_in()
+        };
+        assert_eq!(sample(4, 4), 0.2);
+        // One heartbeat and eight requests are missing.
+        assert_eq!([sample(9, 1), sample(9, 1)], [0.05; 2]);
     }
 
     #[test]
