@@ -51,7 +51,7 @@ spec:
           matchLabelKeys: [pod-template-hash]
       containers:
         - name: web
-          image: gms:0.1.10
+          image: gms:0.1.11
           args:
             - lead
             - job
