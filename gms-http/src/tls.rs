@@ -19,10 +19,10 @@ use gms_core::clock;
 use gms_x509::{Reminder, Stage, Summary, dates};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::error::Error;
 
@@ -89,7 +89,7 @@ impl Identity {
     fn acceptor(&self) -> TlsAcceptor {
         let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&self.served().certified)));
         // The process's default provider may be another one, or ambiguous, which would panic.
-        let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(gms_x509::provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions");
         // A shared configuration would let clients resume sessions, without checking the certificate.
@@ -225,7 +225,7 @@ impl Served {
         key: PrivateKeyDer<'static>,
         key_file: &Path,
     ) -> Result<Self, Error> {
-        let certified = CertifiedKey::from_der(chain, key.clone_key(), &crypto::ring::default_provider())
+        let certified = CertifiedKey::from_der(chain, key.clone_key(), &gms_x509::provider())
             .map_err(|error| Error::Key(key_file.to_owned(), io::Error::other(error)))?;
         let path = path(&certified.cert);
         Ok(Self { certified: Arc::new(certified), key, path, reminders: BTreeMap::new(), refusal: None })

@@ -117,7 +117,7 @@ impl TlsFiles {
     ///
     /// Names the file that is unreadable, has expired or does not fit the others.
     pub fn check(&self, cluster: &str) -> Result<(), TlsError> {
-        self.load(cluster, &Arc::new(rustls::crypto::ring::default_provider()), None).map(drop)
+        self.load(cluster, &Arc::new(gms_x509::provider()), None).map(drop)
     }
 
     fn load(

@@ -74,7 +74,7 @@ impl Tls {
 
     /// Returns a warning if switching to `next` changes the CA in a way that locks members out.
     pub(crate) fn replaced_by(&self, next: &Self) -> Option<String> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(gms_x509::provider());
         self.credentials.as_ref()?.replaced_by(next.credentials.as_ref()?, &provider)
     }
 }
@@ -115,7 +115,7 @@ pub(crate) fn prepare(
     idle: Duration,
     before: Option<&Credentials>,
 ) -> Result<(Tls, Keys), TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(gms_x509::provider());
     let material = identity.load(cluster, &provider, before)?;
     for note in &material.notes {
         tracing::warn!(target: "gms::quic", "{note}");

@@ -7,7 +7,7 @@ use gms_core::{EventStream, Gms};
 use gms_http::Options;
 use gms_quic::certs::{self, Validity};
 use gms_udp::UdpTransport;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use tokio::time::timeout;
 
 use crate::support::*;
@@ -73,7 +73,7 @@ async fn a_mounted_router_needs_a_secret_for_writes() {
 #[gms_lab::test(flavor = "multi_thread")]
 async fn https_ignores_the_programs_rustls_provider() {
     // Without cipher suites, any use of this provider fails.
-    CryptoProvider { cipher_suites: Vec::new(), ..ring::default_provider() }.install_default().unwrap();
+    CryptoProvider { cipher_suites: Vec::new(), ..gms_x509::provider() }.install_default().unwrap();
     let valid = || Validity::for_next(10 * DEADLINE);
     let ca = certs::authority("CA of a test", valid()).unwrap();
     let own = certs::member_with_hosts(&ca, "shop", "app", &["127.0.0.1".into()], valid()).unwrap();

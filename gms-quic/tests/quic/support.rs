@@ -87,7 +87,7 @@ pub async fn bind(files: TlsFiles) -> Result<QuicTransport, TlsError> {
 /// A server of QUIC that says it speaks `protocol`, with a certificate of its own making.
 pub fn server(protocol: &[u8]) -> (quinn::Endpoint, SocketAddr) {
     let own = certs::member(&authority(), CLUSTER, "a stranger", valid()).unwrap();
-    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let provider = std::sync::Arc::new(gms_x509::provider());
     let mut config = rustls::ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
@@ -109,7 +109,7 @@ pub fn server(protocol: &[u8]) -> (quinn::Endpoint, SocketAddr) {
 pub fn raw_client(files: Option<&TlsFiles>, ca: &str) -> quinn::ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(ca.as_bytes()).unwrap()).unwrap();
-    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let provider = std::sync::Arc::new(gms_x509::provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
