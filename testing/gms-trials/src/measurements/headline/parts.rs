@@ -58,7 +58,9 @@ const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for
 
 const fn network(name: &'static str, command: &'static str) -> Part {
     let (full, quick) = ("--members 30", "--members 10");
-    Part { name, page: "transports", command, full, quick, chart: Some("transports"), omitted: &[] }
+    // The page gives the usual advice once, at its top. Advice to take QUIC would still appear.
+    let omitted = &["**Take UDP"];
+    Part { name, page: "transports", command, full, quick, chart: Some("transports"), omitted }
 }
 
 /// The parts that the manual shows.
