@@ -54,7 +54,8 @@ class Host(Container):
 def commands_of_the_guide() -> list[str]:
     guide = (ROOT / "docs/guide/deploy.md").read_text()
     block = guide.split("as root on each:\n\n```sh\n")[1].split("```")[0]
-    block += guide.split("### A unit for one job\n\n```sh\n")[1].split("```")[0]
+    jobs = (ROOT / "docs/guide/deploy-jobs.md").read_text()
+    block += jobs.split("## A unit for one job\n\n```sh\n")[1].split("```")[0]
     return re.findall(r"[^\n]*<<'EOF'\n.*?\nEOF|[^\n]+", block, re.DOTALL)
 
 
@@ -245,7 +246,7 @@ class Package(Systemd):
             host.sh(re.sub(r"10\.0\.0\.(\d)", lambda found: self.addresses[int(found[1]) - 1], command))
 
     def check_crontab_of_the_guide(self, host: Host) -> None:
-        guide = (ROOT / "docs/guide/deploy.md").read_text()
+        guide = (ROOT / "docs/guide/deploy-jobs.md").read_text()
         host.sh(guide.split("the same [crontab](cron.md):\n\n```sh\n")[1].split("```")[0])
         [job] = self.until(lambda: set(re.findall(r"^echo\S*", host.sh("gms jobs || :"), re.MULTILINE)))
         self.until(host.can, f"gms jobs run {job} --wait")

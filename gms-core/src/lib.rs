@@ -17,12 +17,13 @@
 //! # Follow who is alive
 //!
 //! [`Gms::builder`] describes a member, and [`Builder::start`] runs it over a [`Transport`], such
-//! as `UdpTransport` of the crate `gms-udp`. You get a handle, [`Gms`], and a stream of [`Event`]s:
+//! as `UdpTransport` of the crate `gms-udp`. You get a handle, [`Gms`]. This program joins three
+//! local members, and follows the list:
 //!
 #![cfg_attr(not(doctest), doc = include_str!("example.md"))]
 //!
-//! Two events matter most. [`ViewInstalled`](Event::ViewInstalled) says who is in the cluster.
-//! [`Isolated`](Event::Isolated) says that the others may act in this member's place from now on.
+//! A *quiet* member has stopped answering, but is not removed yet. `start` also returns a stream of
+//! all [`Event`]s, which a member list does not need.
 //!
 //! A member list needs only these items:
 //!

@@ -67,6 +67,11 @@ pub use transport::{KeyStatus, Keys, UdpBuilder, UdpTransport};
 #[doc = include_str!("../../docs/guide/embedding.md")]
 struct Embedding;
 
+/// Compiles the examples of docs/guide/embedding-jobs.md.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/embedding-jobs.md")]
+struct EmbeddingJobs;
+
 /// Compiles the example of the README.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

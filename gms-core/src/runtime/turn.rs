@@ -23,7 +23,7 @@ use crate::runtime::request::{ClaimHandle, Grant, TurnUpdate};
 /// Unlike a lock guard, a turn can end while you hold it, for example when the network fails. Stop
 /// when [`ended`](Self::ended) completes, and send the [`token`](Self::token) with every write.
 /// [`kill_if_late`](crate::RoleOptions::kill_if_late) has the kernel enforce the stop.
-/// `docs/guarantees.md` in the repository lists what exclusive ownership assumes.
+/// `docs/job-guarantees.md` in the repository lists what exclusive ownership assumes.
 #[derive(Debug)]
 #[doc(alias = "term")]
 pub struct Turn {

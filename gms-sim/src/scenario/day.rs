@@ -4,7 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A fault with a promised time in `docs/guarantees.md`, for [`Fault::Stopwatch`](super::Fault::Stopwatch).
+/// A fault with a promised time in `docs/guarantees.md` or `docs/job-guarantees.md`, for
+/// [`Fault::Stopwatch`](super::Fault::Stopwatch).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::Display, strum::VariantArray)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]

@@ -1,4 +1,5 @@
-//! Plays each row of the stopwatch, which times one fault against `docs/guarantees.md`.
+//! Plays each row of the stopwatch, which times one fault against `docs/guarantees.md` or
+//! `docs/job-guarantees.md`.
 
 use gms_sim::scenario::Row;
 use strum::VariantArray as _;
