@@ -1,4 +1,5 @@
-//! The promised times of `docs/guarantees.md` and `docs/job-guarantees.md`, each as a short script for the stopwatch.
+//! The promised times of `docs/guarantees.md` and `docs/job-guarantees.md`, each as a short
+//! script for the stopwatch.
 //!
 //! A row picks its victims at random, inflicts its fault, and states what must follow by when. Times
 //! are in member timeouts (T). The guarantees give them in seconds, for a T of 5 s.
