@@ -4,13 +4,13 @@
 #
 # Usage: scripts/deploy.sh TOOLS GMS [TEST...]    TOOLS is a folder that keeps Python tools, and GMS is the program.
 # Needs mmdebstrap, debhelper and Compose. With GMS_DOCKER=required, a test that lacks one of them fails.
-# More tests run if GMS_RELEASE names the folder from scripts/release.sh, or GMS_RELEASED_0_1_{3..9} those releases.
+# More tests run if GMS_RELEASE names the folder from scripts/release.sh, or GMS_RELEASED_0_1_3 and so on releases.
 # The tests of the chart need Helm, or micromamba to install it.
 
 set -euo pipefail
 tools=$(realpath -m "$1")
 GMS_TEST_PROGRAM=$(realpath "$2")
-for name in GMS_RELEASE GMS_RELEASED_0_1_{3..9}; do
+for name in "${!GMS_RELEASE@}"; do
     [ -z "${!name:-}" ] || export "$name=$(realpath "${!name}")"
 done
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -10,18 +10,26 @@
 # BUDGET is the number of seconds for which fuzz, sweeps, nemesis and mixed each search, from new random seeds.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
+. scripts/released/list.sh
 
-PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large models"
+PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
 # A failed step prints its command, and so this seed.
 seed=$((SRANDOM % 1000000000 + 1))
 
-# released VERSION VARIABLE [optimised]: builds that release, and exports its path under the name that the tests know.
+# released VERSION [optimised]: builds that release, and exports its path under the name that the tests know.
 released() {
-    step 40m "compile release $1" scripts/released.sh "${3:-build}" "$1"
-    export "$2=$(tail -n 1 "$log")"
+    step 40m "compile release $1" scripts/released.sh "${2:-build}" "$1"
+    export "$(variable_of "$1")=$(tail -n 1 "$log")"
+}
+
+# released_since FIRST [optimised]: the same for each release from that one on.
+released_since() {
+    local versions version
+    versions=$(versions_since "$1") || exit 1
+    for version in $versions; do released "$version" "${@:2}"; done
 }
 
 # release_files: builds the files that users download. The parts share this one optimised build, which takes long.
@@ -118,13 +126,8 @@ programs() {
 
 clients() {
     compile
-    released 0.1.2 GMS_RELEASED
-    released 0.1.4 GMS_RELEASED_0_1_4
-    released 0.1.5 GMS_RELEASED_0_1_5
-    released 0.1.6 GMS_RELEASED_0_1_6
-    released 0.1.7 GMS_RELEASED_0_1_7
-    released 0.1.8 GMS_RELEASED_0_1_8
-    released 0.1.9 GMS_RELEASED_0_1_9
+    released 0.1.2
+    released_since 0.1.4
     GMS_TEST_MOVES=50 clients_step "clients: all languages"
 }
 
@@ -157,7 +160,7 @@ owners() {
 replicas() {
     is_root || { not_here "replicas: all" "needs root" && return; }
     compile
-    released 0.1.5 GMS_RELEASED_0_1_5
+    released 0.1.5
     python_step 20m "replicas: all" env JOINS=80 deploy/tests/replicas.py "$gms"
 }
 
@@ -165,10 +168,7 @@ replicas() {
 reunions() {
     is_root || { not_here "reunions: all" "needs root" && return; }
     compile
-    released 0.1.6 GMS_RELEASED_0_1_6
-    released 0.1.7 GMS_RELEASED_0_1_7
-    released 0.1.8 GMS_RELEASED_0_1_8
-    released 0.1.9 GMS_RELEASED_0_1_9
+    released_since 0.1.6
     python_step 20m "reunions: all" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
 }
 
@@ -183,7 +183,7 @@ rollouts() {
 outages() {
     is_root || { not_here "outages: all" "needs root" && return; }
     compile
-    released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.8
     python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
     python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
 }
@@ -192,7 +192,7 @@ outages() {
 certificates() {
     is_root || { not_here "certificates: all" "needs root" && return; }
     compile
-    released 0.1.8 GMS_RELEASED_0_1_8
+    released 0.1.8
     python_step 15m "certificates: all" deploy/tests/certificates.py "$gms"
 }
 
@@ -243,23 +243,24 @@ fuzz() {
 # The nemesis runs in up to three groups, which must fit the part's time. Each run has its own namespaces, and seeds that
 # follow each other draw different networks.
 nemesis_time=$((budget < 330 ? budget : 330))s
-crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s --for "$nemesis_time")
+crontab=('The newest due time' --durable-schedules 8 --member-timeout 3s)
 
 nemesis() {
     local service=('An owner within .* under faults' --for "$nemesis_time")
     local status=('After a yes of --without' --status --for "$nemesis_time")
+    local scheduled=("${crontab[@]}" --for "$nemesis_time")
     local copies=('A job runs if most hosts' --crontabs --for "$nemesis_time")
     # Of two seeds that are six apart, one trusts DNS and the other has an operator.
     local replicas=('The job has an owner in time after a death' --replicas --for "$nemesis_time")
     is_root || { not_here "nemesis: all" "needs root" && return; }
     compile
     beside nemesis_step "nemesis: a service over udp" "${service[@]}" --serving --seed "$seed"
-    beside nemesis_step "nemesis: a crontab over udp" "${crontab[@]}" --seed $((seed + 2))
+    beside nemesis_step "nemesis: a crontab over udp" "${scheduled[@]}" --seed $((seed + 2))
     beside nemesis_step "nemesis: status over udp" "${status[@]}" --seed $((seed + 6))
     beside nemesis_step "nemesis: copies of a crontab" "${copies[@]}" --seed $((seed + 8))
     together
     beside nemesis_step "nemesis: a service over quic" "${service[@]}" --serving --seed $((seed + 1)) --transport quic
-    beside nemesis_step "nemesis: a crontab over quic" "${crontab[@]}" --seed $((seed + 3)) --transport quic
+    beside nemesis_step "nemesis: a crontab over quic" "${scheduled[@]}" --seed $((seed + 3)) --transport quic
     beside nemesis_step "nemesis: status over quic" "${status[@]}" --seed $((seed + 7)) --transport quic
     together
     # Beside four other clusters on two cores, these starve when they all start again, and then have no owner in time.
@@ -270,20 +271,28 @@ nemesis() {
 
 # The nemesis, in clusters where some members run a release.
 mixed() {
-    local patch
+    local versions group at
     is_root || { not_here "mixed: all" "needs root" && return; }
     compile
-    for patch in {3..9}; do released "0.1.$patch" "GMS_RELEASED_0_1_$patch"; done
-    for patch in 3 5 7 9; do beside nemesis_with_release $patch; done
-    together
-    for patch in 4 6 8; do beside nemesis_with_release $patch; done
-    together
+    released_since 0.1.3
+    mapfile -t versions < <(versions_since 0.1.3)
+    # Two cores carry four clusters. All groups together get the time that three of the nemesis have.
+    local groups=$(((${#versions[@]} + 3) / 4))
+    local seconds=$((3 * 330 / groups))
+    ((seconds < ${nemesis_time%s})) || seconds=${nemesis_time%s}
+    for ((group = 0; group < groups; group++)); do
+        for ((at = group; at < ${#versions[@]}; at += groups)); do
+            beside nemesis_with_release "${versions[at]}" "${seconds}s"
+        done
+        together
+    done
 }
 
-# nemesis_with_release PATCH: a crontab on today's program and on 0.1.PATCH.
+# nemesis_with_release VERSION TIME: a crontab on today's program and on that release.
 nemesis_with_release() {
-    local older=GMS_RELEASED_0_1_$1
-    nemesis_step "mixed: with 0.1.$1" "${crontab[@]}" --seed $((seed + $1)) --older-gms "${!older}"
+    local older
+    older=$(variable_of "$1")
+    nemesis_step "mixed: with $1" "${crontab[@]}" --for "$2" --seed $((seed + ${1##*.})) --older-gms "${!older}"
 }
 
 # sim_step NAME FILTER…: these tests of the simulator, at their full size. All of them would not fit one part.
@@ -308,13 +317,7 @@ sweeps() {
 # The files that users download, and every test of deploy/tests with their program.
 artifacts() {
     has_docker || { not_here "artifacts: in containers" "needs root and a Docker engine" && return; }
-    released 0.1.3 GMS_RELEASED_0_1_3
-    released 0.1.4 GMS_RELEASED_0_1_4
-    released 0.1.5 GMS_RELEASED_0_1_5
-    released 0.1.6 GMS_RELEASED_0_1_6
-    released 0.1.7 GMS_RELEASED_0_1_7
-    released 0.1.8 GMS_RELEASED_0_1_8
-    released 0.1.9 GMS_RELEASED_0_1_9
+    released_since 0.1.3
     release_files
     python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
         scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
@@ -322,15 +325,7 @@ artifacts() {
 
 releases() {
     compile
-    released 0.1.1 GMS_RELEASED_0_1_1
-    released 0.1.2 GMS_RELEASED
-    released 0.1.3 GMS_RELEASED_0_1_3
-    released 0.1.4 GMS_RELEASED_0_1_4
-    released 0.1.5 GMS_RELEASED_0_1_5
-    released 0.1.6 GMS_RELEASED_0_1_6
-    released 0.1.7 GMS_RELEASED_0_1_7
-    released 0.1.8 GMS_RELEASED_0_1_8
-    released 0.1.9 GMS_RELEASED_0_1_9
+    released_since 0.1.1
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
     python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
 }
@@ -339,12 +334,14 @@ releases() {
 ordinary() {
     has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
     compile
-    released 0.1.9 GMS_RELEASED_0_1_9
+    local newest=${releases[-1]} program
+    released "$newest"
+    program=$(variable_of "$newest")
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
         env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
     python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED_0_1_9@c151a377" "$gms"
+        deploy/tests/ordinary.py "${!program}@${commits[$newest]}" "$gms"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }
@@ -376,7 +373,7 @@ gray() {
 
 # Clusters above 32 members, and overload.
 large() {
-    local scenario transport
+    local transport
     is_root || { not_here "large: all" "needs root" && return; }
     compile
     for transport in udp quic; do
@@ -384,14 +381,26 @@ large() {
             --starve --for 2m --seed 42 --network plain --transport $transport
     done
     together
+    large_steps large starved-start hundred buffers-udp buffers-quic
+}
+
+# Rolling upgrades and downgrades of 40 members.
+upgrades() {
+    local later
+    is_root || { not_here "upgrades: all" "needs root" && return; }
     # Members of 0.1.7 all send at the same moment. Unoptimised, 40 over QUIC then delay each other into false warnings.
-    released 0.1.7 GMS_RELEASED_0_1_7 optimised
-    released 0.1.8 GMS_RELEASED_0_1_8 optimised
-    released 0.1.9 GMS_RELEASED_0_1_9 optimised
+    released_since 0.1.7 optimised
+    mapfile -t later < <(versions_since 0.1.8)
+    large_steps upgrades upgrade-udp upgrade-quic "${later[@]/#/upgrade-}"
+}
+
+# large_steps PART SCENARIO…: one at a time, because each needs the whole machine.
+large_steps() {
+    local scenario
     release_files
-    for scenario in starved-start upgrade-udp upgrade-quic upgrade-0.1.8 upgrade-0.1.9 hundred buffers-udp buffers-quic; do
-        wanted "large: $scenario" || continue
-        python_step 10m "large: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux $scenario
+    for scenario in "${@:2}"; do
+        wanted "$1: $scenario" || continue
+        python_step 10m "$1: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux "$scenario"
         sed 's/^/     /' "$log"
     done
 }

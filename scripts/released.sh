@@ -18,18 +18,10 @@ set -euo pipefail
 caller=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-declare -A commits=(
-    [0.1.1]=54883478c6b0ddcb39c3373fb27dfdf46f886ef7
-    [0.1.2]=88f92a1cc6596b135fb650af326a7dfd7aa411f4
-    [0.1.3]=b40744bd99e698cc4656cb3fe04cad556e7606ce
-    [0.1.4]=b3ec37bc421688b3dee150018da574b00d5d5bc5
-    [0.1.5]=7a35d0bfa414e4c510acf20c2ce640fbe171ed57
-    [0.1.6]=1b17bb2bfa760b57a8f78a3c48a310f196fb8f1a
-    [0.1.7]=d84924286537e8a13ad4a48cb1232b8760a3c515
-    [0.1.8]=e0dcc7761e8711e8bf66f760b4967e86cf5d7fe4
-    [0.1.9]=c151a377a620ec82ed9646cf024cf311eb2427e5
-)
-mapfile -t versions < <(printf '%s\n' "${!commits[@]}" | sort -V)
+. scripts/released/list.sh
+# Of 0.1.0, only records remain to be checked.
+unset 'commits[0.1.0]'
+mapfile -t versions < <(versions_since 0.1.1)
 libraries=(gms-core gms-net gms-udp gms-quic gms-sentinel gms-sim gms-conformance gms-api gms-http)
 # `planted`, `fuzzing` and the `testing` of gms-api serve this project's own tests and promise nothing.
 features=gms-core/runtime,gms-core/metrics,gms-core/testing
@@ -266,6 +258,8 @@ case ${1:-} in
         [ $# -ge 2 ] || usage
         GMS_TEST_PROGRAM=$(cd "$caller" && realpath -e "$2")
         export GMS_TEST_PROGRAM
+        # From 0.1.11 on, a suite looks for the list of releases beside its clients/.
+        ln -s "$root/gms-cli" "$scratch"
         each_with conformance old_programs "${@:3}"
         ;;
     *) usage ;;

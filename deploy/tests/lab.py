@@ -16,10 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypeVar
 
+import released
+
 DEADLINE = 60
 HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
-RELEASES = [f"GMS_RELEASED_0_1_{it}" for it in (5, 6, 7, 8, 9)]
+RELEASES = [released.variable(it) for it in released.since("0.1.5")]
 # The only variables that reach a scenario. Others could change the members' settings.
 PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", "BESIDE", "KILLS", *RELEASES)
 Scenario = TypeVar("Scenario")

@@ -18,6 +18,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+import released
 from lab import run_scenarios, sh, until
 from replica_lab import Lab
 
@@ -112,9 +113,9 @@ class Cluster:
         return sum(int(links[f"v{it}"]) for it in self.hosts[VOTERS:]) / len(self.hosts[VOTERS:])
 
 
-def upgrade(transport: str, release: str = "GMS_RELEASED_0_1_7") -> None:
+def upgrade(transport: str, version: str = "0.1.7") -> None:
     """Replaces 40 members one by one, and goes back. The file `steps` has the random order."""
-    old, cluster = os.environ[release], Cluster(40, transport)
+    old, cluster = os.environ[released.variable(version)], Cluster(40, transport)
     cluster.start(old)
     until("the old cluster", cluster.is_whole)
     time.sleep(REST)
@@ -216,8 +217,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "starved-start": starved_start,
     "upgrade-udp": partial(upgrade, "udp"),
     "upgrade-quic": partial(upgrade, "quic"),
-    "upgrade-0.1.8": partial(upgrade, "quic", "GMS_RELEASED_0_1_8"),
-    "upgrade-0.1.9": partial(upgrade, "quic", "GMS_RELEASED_0_1_9"),
+    **{f"upgrade-{it}": partial(upgrade, "quic", it) for it in released.since("0.1.8")},
     "hundred": hundred,
     "buffers-udp": partial(usual_buffers, "udp"),
     "buffers-quic": partial(usual_buffers, "quic"),

@@ -25,12 +25,13 @@ from typing import Any, Callable
 
 import engine
 import kubelab as lab
+import released
 
 DEPLOY = engine.ROOT / "deploy"
 IMAGE = re.findall(r"image: (\S+)", (DEPLOY / "helm/gms/values.yaml").read_text())[0]
 WORKLOADS = ["statefulset/gms", "deployment/billing", "deployment/shop"]
 DEADLINE = 300
-RELEASED_CHART = "c151a377:deploy/helm"  # 0.1.9
+RELEASED_CHART = f"{released.COMMITS[released.NEWEST]}:deploy/helm"
 # Seconds of DNS caching in the runs that are not about DNS.
 SHORT_CACHE = 5
 

@@ -30,6 +30,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+import released
 from lab import DEADLINE, run_scenarios, sh, until
 from large import SECURITY
 from replica_lab import Lab, Replica, T, names, spawn
@@ -643,7 +644,7 @@ def judge(play: Callable[[Lab], None]) -> None:
 def main(usage: str, scenarios: dict[str, Callable[[Lab], None]], releases: dict[str, str]) -> None:
     """Runs the scenarios of the command line. Those that match a release's pattern need its program."""
     for release, pattern in releases.items():
-        variable = f"GMS_RELEASED_{release.replace('.', '_')}"
+        variable = released.variable(release)
         if variable in os.environ:
             os.environ[variable] = os.path.realpath(os.environ[variable])
         elif sys.argv[1:] and any(re.search(pattern, name) for name in sys.argv[2:] or scenarios):

@@ -4,7 +4,7 @@
 Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
-only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6 to GMS_RELEASED_0_1_9.
+only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6, or the same for a later release.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from pathlib import Path
 from subprocess import Popen
 from typing import Any
 
+import released
 from lab import sh, until
 from replica_lab import Lab, Replica, T, names, spawn
 from replicas import DISK, LAG, TRUST, main, one_turn, use_quic
@@ -487,7 +488,7 @@ def loser_returns(lab: Lab, how: str) -> None:
     assert cluster_id(lab.live) == winner
 
 
-@scenario("older_0.1.7", "younger_0.1.7", "older_0.1.8", "younger_0.1.8", "older_0.1.9", "younger_0.1.9")
+@scenario(*(f"{which}_{it}" for it in released.since("0.1.7") for which in ("older", "younger")))
 def mixed_with_release(lab: Lab, variant: str) -> None:
     """One cluster runs a release. They reunite, and this build then resumes from all directories."""
     which, version = variant.split("_")
@@ -499,7 +500,7 @@ def mixed_with_release(lab: Lab, variant: str) -> None:
     lab.settle()
 
 
-@scenario("0.1.6", "0.1.7", "0.1.8", "0.1.9")
+@scenario(*released.since("0.1.6"))
 def released_after_lift(lab: Lab, version: str) -> None:
     """The release joins and takes the service. Then all replicas go back to it, with their directories."""
     reunite(lab, *split(lab))
@@ -700,7 +701,7 @@ def members_only_cut_off(lab: Lab, which: str) -> None:
         lab.heal()
 
 
-@scenario("0.1.7", "0.1.8", "0.1.9")
+@scenario(*released.since("0.1.7"))
 def members_only_with_release(lab: Lab, version: str) -> None:
     """Replicas of a release join, make their own list behind a cut, and return."""
     members_only(lab, 3)
@@ -754,8 +755,7 @@ def members_only_balancer(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    main(
-        __doc__,
-        SCENARIOS,
-        {"0.1.6": "released_in|0.1.6", "0.1.7": "timing_with|0.1.7", "0.1.8": "0.1.8", "0.1.9": "0.1.9"},
-    )
+    patterns = {it: f"_{it}_" for it in released.since("0.1.6")}
+    patterns["0.1.6"] += "|released_in"
+    patterns["0.1.7"] += "|timing_with"
+    main(__doc__, SCENARIOS, patterns)

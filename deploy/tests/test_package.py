@@ -1,19 +1,12 @@
 """The Debian package on one host: its defaults, boots and shutdowns, and upgrades from any caller."""
 
 import shlex
+from functools import partialmethod
 
+import released
 from engine import ROOT, attempt, docker, run
 from test_systemd import Host, Systemd, build_package
 
-RELEASES = {
-    "0.1.3": "b40744b",
-    "0.1.4": "b3ec37b",
-    "0.1.5": "7a35d0b",
-    "0.1.6": "1b17bb2",
-    "0.1.7": "d849242",
-    "0.1.8": "e0dcc77",
-    "0.1.9": "c151a37",
-}
 UNITS = ["gms", "gms-cron", "gms-job@task"]
 # Only `gms roles run` starts such a job.
 RARELY = "0 0 29 2 *"
@@ -32,9 +25,9 @@ class OneHost(Systemd):
 
     def offer_release(self, version: str) -> None:
         """Builds that release's package as old.deb."""
-        program, source = self.path_in(f"GMS_RELEASED_{version.replace('.', '_')}"), self.folder / "source"
+        program, source = self.path_in(released.variable(version)), self.folder / "source"
         source.mkdir()
-        run("git", "-C", ROOT, "archive", f"--output={source}.tar", RELEASES[version])
+        run("git", "-C", ROOT, "archive", f"--output={source}.tar", released.COMMITS[version])
         run("tar", "-xf", f"{source}.tar", "-C", source)
         build_package(self.folder / "old.deb", program, f"DEB_VERSION={version}", source=source)
 
@@ -132,21 +125,6 @@ class Defaults(OneHost):
         self.check_an_upgrade("0.1.4", operator="root")
         self.expect_refusal("nobody", "roles run task")
 
-    def test_an_upgrade_from_0_1_5_keeps_access_and_units(self) -> None:
-        self.check_an_upgrade("0.1.5", operator="root")
-
-    def test_an_upgrade_from_0_1_6_keeps_access_and_units(self) -> None:
-        self.check_an_upgrade("0.1.6", operator="root")
-
-    def test_an_upgrade_from_0_1_7_keeps_access_and_units(self) -> None:
-        self.check_an_upgrade("0.1.7", operator="root")
-
-    def test_an_upgrade_from_0_1_8_keeps_access_and_units(self) -> None:
-        self.check_an_upgrade("0.1.8", operator="root")
-
-    def test_an_upgrade_from_0_1_9_keeps_access_and_units(self) -> None:
-        self.check_an_upgrade("0.1.9", operator="root")
-
     def check_an_upgrade(self, version: str, operator: str) -> None:
         self.offer_release(version)
         host = self.install("old.deb")
@@ -171,6 +149,12 @@ class Defaults(OneHost):
             self.until(lambda wanted: self.states() == wanted, states)
             self.assertEqual(host.sh("cat /etc/default/gms"), defaults)
             self.until(self.may, operator, "roles run task --wait")
+
+
+# A test for each release, so that they run side by side, and each can be selected.
+for version in released.since("0.1.5"):
+    name = f"test_an_upgrade_from_{version.replace('.', '_')}_keeps_access_and_units"
+    setattr(Defaults, name, partialmethod(Defaults.check_an_upgrade, version, operator="root"))
 
 
 class DropIns(OneHost):

@@ -1,6 +1,6 @@
 """The stream of events."""
 
-from members import GMS, RELEASED_0_1_5, eventually
+from members import GMS, eventually, released
 from proxy import forward, reset
 from world import needs
 
@@ -55,5 +55,5 @@ def test_another_member_continues_after_a_gap(w, program=GMS):
 
 @needs("events")
 def test_an_older_member_replays_nothing(w):
-    w.need("released", RELEASED_0_1_5)
-    test_another_member_continues_after_a_gap(w, RELEASED_0_1_5)
+    w.need("released", released("0.1.5"))
+    test_another_member_continues_after_a_gap(w, released("0.1.5"))

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from members import RELEASED, Process
+from members import Process, released
 from world import SOON, T, needs
 
 RELAY = Path(__file__).parents[1] / "relay.py"
@@ -92,8 +92,8 @@ def test_a_proxy_on_the_socket_does_not_pass_for_the_client(w):
 
 
 def test_a_released_member_serves_the_client(w):
-    w.need("released", RELEASED)
-    m1, m2 = w.pair(program=RELEASED)
+    w.need("released", released("0.1.2"))
+    m1, m2 = w.pair(program=released("0.1.2"))
     holder, rival = two_turns(w.client(m2)), w.rival(m1)
     if "pidfd" in w.features:
         w.need_proof()

@@ -1,14 +1,8 @@
 """The release by secret, for turns whose member has died."""
 
-from members import (
-    RELEASED_0_1_4,
-    RELEASED_0_1_5,
-    RELEASED_0_1_6,
-    RELEASED_0_1_7,
-    RELEASED_0_1_8,
-    RELEASED_0_1_9,
-    eventually,
-)
+from functools import partial
+
+from members import eventually, released, releases_since
 from proxy import now
 from world import NAME, T, needs
 
@@ -59,36 +53,6 @@ def test_another_member_takes_a_turn_back(w):
     assert rival.next("started").at < killed + LONG, "the rival had to wait for an expiry"
 
 
-@needs("secrets")
-def test_members_of_0_1_4_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_4)
-
-
-@needs("secrets")
-def test_members_of_0_1_5_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_5)
-
-
-@needs("secrets")
-def test_members_of_0_1_6_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_6)
-
-
-@needs("secrets")
-def test_members_of_0_1_7_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_7)
-
-
-@needs("secrets")
-def test_members_of_0_1_8_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_8)
-
-
-@needs("secrets")
-def test_members_of_0_1_9_renew_turns_and_take_them_back(w):
-    renew_and_take_back(w, RELEASED_0_1_9)
-
-
 def renew_and_take_back(w, program):
     w.need("released", program)
     m1, m2 = w.pair(timeout=LONG, program=program)
@@ -104,3 +68,9 @@ def renew_and_take_back(w, program):
     holder.send("finish")
     winners = eventually(lambda: [job for job in (rival, holder) if job.has("started")], 0.05)
     assert winners[0].next("started").at < killed + LONG, "the role had to wait for an expiry"
+
+
+# The runner takes each name with `test_` for a case.
+for version in releases_since("0.1.4"):
+    name = f"test_members_of_{version.replace('.', '_')}_renew_turns_and_take_them_back"
+    globals()[name] = needs("secrets")(partial(renew_and_take_back, program=released(version)))

@@ -1,6 +1,6 @@
 """Following the list of members."""
 
-from members import GMS, RELEASED_0_1_5, Member, eventually
+from members import GMS, Member, eventually, released
 from proxy import Exchange, forward, reset
 from world import Job, World, needs
 
@@ -32,8 +32,8 @@ def test_a_follower_outlives_its_member(w: World, program: str = GMS) -> None:
 
 @needs("watch")
 def test_a_follower_outlives_an_older_member(w: World) -> None:
-    w.need("released", RELEASED_0_1_5)
-    test_a_follower_outlives_its_member(w, str(RELEASED_0_1_5))
+    w.need("released", released("0.1.5"))
+    test_a_follower_outlives_its_member(w, str(released("0.1.5")))
 
 
 @needs("watch")

@@ -9,6 +9,7 @@ mod files;
 mod flags;
 mod interface;
 mod library;
+mod list;
 mod openapi;
 mod quiet;
 mod record;
@@ -16,40 +17,39 @@ mod replicas;
 mod rolling;
 mod schedules;
 
+use gms_lab::Release;
+
 use crate::support::*;
 
-/// The folders of what the releases wrote. Each has the name of its commit.
-const V0_1_0: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/bd52e3c");
-const V0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/5488347");
-const V0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/88f92a1");
-const V0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b40744b");
-const V0_1_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/b3ec37b");
-const V0_1_5: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/7a35d0b");
-const V0_1_6: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/1b17bb2");
-const V0_1_7: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/d849242");
-const V0_1_8: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/e0dcc77");
-const V0_1_9: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/c151a37");
-/// The releases that have records, oldest first.
-const RELEASES: [&str; 9] = [V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6, V0_1_7, V0_1_8, V0_1_9];
-/// The version of the last one. Only a program that has it may write records.
-const NEWEST: &str = "0.1.9";
-
-/// The releases from `first` on.
-fn since(first: &str) -> impl Iterator<Item = &'static str> {
-    RELEASES.into_iter().skip_while(move |release| *release != first)
+/// The releases from `first` on, to check one after the other. The output of a failed test ends with the culprit.
+#[expect(clippy::print_stdout, reason = "the test runner shows it only after a failure")]
+fn since(first: &str) -> impl Iterator<Item = Release> + use<> {
+    Release::since(first).inspect(|release| println!("checking {release}"))
 }
 
 /// Checks those releases side by side, because each check waits out a grace period.
-fn each_since(first: &str, check: fn(&str)) {
-    std::thread::scope(|scope| since(first).for_each(|release| drop(scope.spawn(move || check(release)))));
+fn each_since(first: &str, check: fn(Release)) {
+    std::thread::scope(|scope| {
+        for release in Release::since(first) {
+            // A panic prints the name of its thread.
+            let thread = std::thread::Builder::new().name(release.to_string());
+            thread.spawn_scoped(scope, move || check(release)).unwrap();
+        }
+    });
 }
 
-fn recorded(release: &str, file: &str) -> String {
-    fs::read_to_string(format!("{release}/{file}")).unwrap()
+fn recorded(release: Release, file: &str) -> String {
+    let path = format!("{}/{file}", release.folder());
+    fs::read_to_string(&path).expect(&path)
 }
 
-fn recorded_json(release: &str, file: &str) -> Value {
+fn recorded_json(release: Release, file: &str) -> Value {
     recorded(release, file).parse().unwrap()
+}
+
+/// The path of that release's program.
+fn program_of(release: Release) -> String {
+    released(&release.variable())
 }
 
 /// Fails unless `new` has all that `old` has. `path` says where both are.
@@ -70,7 +70,7 @@ fn assert_kept(path: &str, old: &Value, new: &Value) {
 /// The program with the arguments in `line`. It runs beside the files of 0.1.1.
 fn command(line: &str) -> Command {
     let mut command = gms(&line.split_whitespace().collect::<Vec<_>>());
-    command.current_dir(V0_1_1);
+    command.current_dir(Release::of("0.1.1").folder());
     command
 }
 

@@ -14,6 +14,7 @@
 mod filters;
 mod network;
 mod ports;
+mod releases;
 mod signal;
 pub mod stalls;
 mod switch;
@@ -27,9 +28,10 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub use filters::{Filter, Firewall, Packets};
-pub use gms_lab_macros::test;
+pub use gms_lab_macros::{test, test_releases_since};
 pub use network::Network;
 pub use ports::free_addr;
+pub use releases::Release;
 pub use signal::send_signal;
 pub use switch::Switch;
 

@@ -21,7 +21,7 @@ fn claims_locks_and_job_files_keep_working() {
     tour.job_file(dir.path());
     let seeds = json!({ "seeds": [tour.member.addr] });
     tour.post("/v1/seeds/step", &seeds, 200);
-    tour.record.check("clients.txt", V0_1_2);
+    tour.record.check("clients.txt", "0.1.2");
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn the_units_find_what_the_release_left() {
 
 /// What systemd starts for the recorded job file, with the socket and the job's folder in `dir`.
 fn job_unit(dir: &Path) -> Command {
-    let file = recorded(V0_1_2, "job.conf");
+    let file = recorded(Release::of("0.1.2"), "job.conf");
     let variables = file.lines().map(|line| line.split_once('=').unwrap());
     let unit = JOB_UNIT.replace("\\\n", " ");
     let line = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap();

@@ -15,75 +15,19 @@ const JOBS: &str = "MAILTO=\"\"
 const SEEDS: &str = "";
 const REPLICAS: &str = "any:";
 
-#[test]
-#[ignore = "needs a released gms"]
-fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_3() {
-    there_and_back("GMS_RELEASED_0_1_3", 3, SEEDS);
+#[test_releases_since("0.1.3")]
+fn durable_schedules_survive_with_release(release: Release) {
+    there_and_back(release, SEEDS);
 }
 
-#[test]
-#[ignore = "needs a released gms"]
-fn schedules_a_pause_and_kept_runs_survive_with_release_0_1_4() {
-    there_and_back("GMS_RELEASED_0_1_4", 4, SEEDS);
+#[test_releases_since("0.1.6")]
+fn replicas_keep_their_schedules_with_release(release: Release) {
+    there_and_back(release, REPLICAS);
 }
 
-#[test]
-#[ignore = "needs a released gms"]
-fn durable_schedules_survive_with_release_0_1_5() {
-    there_and_back("GMS_RELEASED_0_1_5", 4, SEEDS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn durable_schedules_survive_with_release_0_1_6() {
-    there_and_back("GMS_RELEASED_0_1_6", 4, SEEDS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn replicas_keep_their_schedules_with_release_0_1_6() {
-    there_and_back("GMS_RELEASED_0_1_6", 4, REPLICAS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn durable_schedules_survive_with_release_0_1_7() {
-    there_and_back("GMS_RELEASED_0_1_7", 4, SEEDS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn replicas_keep_their_schedules_with_release_0_1_7() {
-    there_and_back("GMS_RELEASED_0_1_7", 4, REPLICAS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn durable_schedules_survive_with_release_0_1_8() {
-    there_and_back("GMS_RELEASED_0_1_8", 4, SEEDS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn replicas_keep_their_schedules_with_release_0_1_8() {
-    there_and_back("GMS_RELEASED_0_1_8", 4, REPLICAS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn durable_schedules_survive_with_release_0_1_9() {
-    there_and_back("GMS_RELEASED_0_1_9", 4, SEEDS);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn replicas_keep_their_schedules_with_release_0_1_9() {
-    there_and_back("GMS_RELEASED_0_1_9", 4, REPLICAS);
-}
-
-/// `version` is the newest wire version of the release that `variable` names.
-fn there_and_back(variable: &str, version: u64, prefix: &str) {
-    let old = &released(variable);
+fn there_and_back(release: Release, prefix: &str) {
+    let old = &program_of(release);
+    let version = release.wire_version.unwrap();
     let mut jobs = Jobs::start(old, prefix);
     (0..3).for_each(|n| jobs.replace(n, CURRENT));
     wait_wire_version(&jobs.cluster, 4);

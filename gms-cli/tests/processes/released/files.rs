@@ -4,15 +4,15 @@ use super::*;
 
 #[test]
 fn key_token_and_history_carry_over() {
-    RELEASES.into_iter().for_each(carry_over);
+    since("0.1.1").for_each(carry_over);
 }
 
-fn carry_over(release: &str) {
+fn carry_over(release: Release) {
     let dir = tempfile::tempdir().unwrap();
     for file in ["gms.key", "token", "history.jsonl"] {
         fs::write(dir.path().join(file), recorded(release, file)).unwrap();
     }
-    if since(V0_1_9).any(|it| it == release) {
+    if Release::since("0.1.9").any(|it| it == release) {
         let absences = "history.jsonl.absences.gms";
         dir.write(absences, recorded(release, absences));
     }
@@ -29,8 +29,8 @@ fn carry_over(release: &str) {
 
 #[test]
 fn the_stored_seeds_still_win() {
-    stored_seeds_win(&recorded(V0_1_2, "state/seeds"));
-    since(V0_1_3).for_each(|release| stored_seeds_win(&recorded(release, "seeds")));
+    stored_seeds_win(&recorded(Release::of("0.1.2"), "state/seeds"));
+    since("0.1.3").for_each(|release| stored_seeds_win(&recorded(release, "seeds")));
 }
 
 fn stored_seeds_win(file: &str) {
@@ -46,18 +46,18 @@ fn stored_seeds_win(file: &str) {
 
 #[test]
 fn a_state_directory_opens_with_its_snapshot_and_its_runs() {
-    each_since(V0_1_3, state_opens);
+    each_since("0.1.3", state_opens);
 }
 
 /// Starts a member on a copy of the release's state directory.
-fn open_state(release: &str) -> (TempDir, Member) {
+fn open_state(release: Release) -> (TempDir, Member) {
     let dir = tempfile::tempdir().unwrap();
-    stdout(Command::new("cp").arg("-r").arg(format!("{release}/state")).arg(dir.path()));
+    stdout(Command::new("cp").arg("-r").arg(release.folder() + "/state").arg(dir.path()));
     let member = Member::spawn("a", alone("--durable-schedules --state-dir state").current_dir(&dir));
     (dir, member)
 }
 
-fn state_opens(release: &str) {
+fn state_opens(release: Release) {
     let (_dir, mut member) = open_state(release);
     // There is no token file and no member timeout here, so both come from the snapshot.
     let stored: u64 = recorded(release, "token").trim().parse().unwrap();
@@ -89,8 +89,8 @@ fn state_opens(release: &str) {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_stored_roster_still_misses_its_worker() {
-    for (release, file) in since(V0_1_7).map(|release| (release, "members.gms")).chain([(V0_1_6, "members")])
-    {
+    for release in since("0.1.6") {
+        let file = if release.version == "0.1.6" { "members" } else { "members.gms" };
         let dir = tempfile::tempdir().unwrap();
         dir.write(file, recorded(release, file));
         let member = Member::spawn("a", alone("--state-dir .").current_dir(&dir));
@@ -100,7 +100,7 @@ fn a_stored_roster_still_misses_its_worker() {
 
 #[test]
 fn a_kept_result_closes_its_run() {
-    each_since(V0_1_4, |release| {
+    each_since("0.1.4", |release| {
         // The snapshot has this run as open. Its result is only among those appended to the snapshot.
         let (_dir, member) = open_state(release);
         let progress = || member.get("/v1/roles/kept")["job"]["progress"].take();
@@ -113,7 +113,7 @@ fn a_kept_result_closes_its_run() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn an_older_crontab_revives_no_removed_job() {
-    each_since(V0_1_4, |release| {
+    each_since("0.1.4", |release| {
         let (dir, member) = open_state(release);
         let start = |name: &str| {
             let file = tempfile::NamedTempFile::new_in(&dir).unwrap().keep().unwrap().1;
@@ -131,16 +131,16 @@ fn an_older_crontab_revives_no_removed_job() {
 
 #[test]
 fn old_certificates_work_beside_new_ones() {
-    RELEASES.into_iter().for_each(certificates_work);
+    since("0.1.1").for_each(certificates_work);
 }
 
-fn certificates_work(release: &str) {
+fn certificates_work(release: Release) {
     let dir = tempfile::tempdir().unwrap();
-    stdout(command("certs member b --out").arg(dir.path()).current_dir(release));
+    stdout(command("certs member b --out").arg(dir.path()).current_dir(release.folder()));
     let seed = free_addr();
     let start = |name, bind: &str, files: &str| {
         let mut run = command("run --transport quic --tls-ca ca.pem --http 127.0.0.1:0 --json --log error");
-        run.args(["--name", name, "--bind", bind, "--join", &seed]).current_dir(release);
+        run.args(["--name", name, "--bind", bind, "--join", &seed]).current_dir(release.folder());
         Member::spawn(name, run.args([format!("--tls-cert={files}.pem"), format!("--tls-key={files}.key")]))
     };
     let _old = start("a", &seed, "a");
@@ -151,19 +151,20 @@ fn certificates_work(release: &str) {
 fn old_traces_give_the_same_diagram() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("diagram.mmd");
-    for release in RELEASES.into_iter().chain([V0_1_0]) {
+    for release in since("0.1.0") {
         let mut diagram = command("diagram a.jsonl b.jsonl --from 2000-01-01T00:00:00Z --out");
-        stdout(diagram.arg(&out).current_dir(release));
+        stdout(diagram.arg(&out).current_dir(release.folder()));
         assert_eq!(fs::read_to_string(&out).unwrap(), recorded(release, "diagram.mmd"));
     }
 }
 
 #[test]
 fn an_old_scenario_keeps_every_value() {
-    let of_replicas = since(V0_1_6).map(|release| (release, "replicas.toml"));
-    for (release, file) in RELEASES.map(|release| (release, "scenario.toml")).into_iter().chain(of_replicas) {
-        let printed = stdout(command("simulate --print-scenario --scenario").arg(file).current_dir(release));
+    let of_replicas = since("0.1.6").map(|release| (release, "replicas.toml"));
+    for (release, file) in since("0.1.1").map(|release| (release, "scenario.toml")).chain(of_replicas) {
+        let printed =
+            stdout(command("simulate --print-scenario --scenario").arg(file).current_dir(release.folder()));
         let stored = recorded(release, file);
-        assert_kept(release, &toml::from_str(&stored).unwrap(), &toml::from_str(&printed).unwrap());
+        assert_kept(file, &toml::from_str(&stored).unwrap(), &toml::from_str(&printed).unwrap());
     }
 }

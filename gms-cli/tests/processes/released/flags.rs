@@ -34,20 +34,20 @@ fn commands_flags_and_defaults_remain() {
             }
         }
     }
-    record.check("flags.txt", V0_1_1);
+    record.check("flags.txt", "0.1.1");
 }
 
 #[test]
 fn settings_work_in_files_and_variables() {
-    RELEASES.into_iter().for_each(settings_work);
+    since("0.1.1").for_each(settings_work);
 }
 
-fn settings_work(release: &str) {
+fn settings_work(release: Release) {
     let settings: toml::Table = recorded(release, "settings.toml").parse().unwrap();
     assert!(settings.len() > 30);
     let text = |value: &toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let variable = |key: &str| format!("GMS_{}", key.to_uppercase());
-    let from_file = stdout(command("config show settings.toml").current_dir(release));
+    let from_file = stdout(command("config show settings.toml").current_dir(release.folder()));
     // `insecure` excludes the key and the certificates, so it gets a run of its own.
     let from_variables = [false, true].map(|is_insecure| {
         let chosen = settings.iter().filter(|(key, _)| (*key == "insecure") == is_insecure);

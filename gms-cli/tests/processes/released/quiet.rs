@@ -6,18 +6,9 @@
 use super::rolling::CURRENT;
 use super::*;
 
-#[test]
-#[ignore = "needs a released gms"]
-fn quiet_lists_warn_everybody_with_release_0_1_8() {
-    let old = released("GMS_RELEASED_0_1_8");
-    everybody_is_warned(&old, CURRENT);
-    everybody_is_warned(CURRENT, &old);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn quiet_lists_warn_everybody_with_release_0_1_9() {
-    let old = released("GMS_RELEASED_0_1_9");
+#[test_releases_since("0.1.8")]
+fn quiet_lists_warn_everybody_with_release(release: Release) {
+    let old = program_of(release);
     everybody_is_warned(&old, CURRENT);
     everybody_is_warned(CURRENT, &old);
 }

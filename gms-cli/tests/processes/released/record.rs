@@ -69,19 +69,22 @@ impl Record {
             return self.write(file);
         }
         let lost = self.lost(file, since);
-        assert!(lost.is_empty(), "a release had these, and this build lacks them: {lost:#?}");
+        assert!(lost.is_empty(), "this build lacks these facts of releases: {lost:#?}");
     }
 
-    /// Those missing facts.
-    pub(super) fn lost(&self, file: &str, since: &str) -> BTreeMap<String, BTreeSet<String>> {
-        let mut lost = Self::default();
-        for release in super::since(since) {
+    /// Those missing facts, each with its source and the releases that had it.
+    pub(super) fn lost(&self, file: &str, since: &str) -> BTreeMap<String, Vec<&'static str>> {
+        let mut lost = BTreeMap::<_, Vec<_>>::new();
+        for release in Release::since(since) {
             let had = Self::parse(&recorded(release, file));
-            assert!(!had.0.is_empty(), "{release}/{file} is empty");
-            had.0.into_iter().for_each(|(source, facts)| lost.0.entry(source).or_default().extend(facts));
+            assert!(!had.0.is_empty(), "{file} of {release} is empty");
+            for (source, facts) in &had.0 {
+                for fact in facts.iter().filter(|fact| !self.has(source, fact)) {
+                    lost.entry(format!("{source} => {fact}")).or_default().push(release.version);
+                }
+            }
         }
-        lost.retain(|source, fact| !self.has(source, fact));
-        lost.0
+        lost
     }
 
     /// Null matches every type: whether a round trip has been measured yet, say, is a matter of timing.
@@ -111,7 +114,7 @@ impl Record {
 
     /// Keeps only what earlier recordings saw too, which weeds out what appears by chance.
     fn write(&mut self, file: &str) {
-        let path = format!("{}/{file}", RELEASES.last().unwrap());
+        let path = format!("{}/{file}", Release::newest().folder());
         if let Ok(earlier) = fs::read_to_string(&path).map(|text| Self::parse(&text)) {
             self.retain(|source, fact| earlier.has(source, fact));
         }
@@ -126,7 +129,7 @@ impl Record {
 pub(super) fn is_recording() -> bool {
     static IS_RECORDING: LazyLock<bool> = LazyLock::new(|| {
         ["GMS_UPDATE_SNAPSHOTS", "GMS_TEST_PROGRAM"].iter().all(|name| std::env::var_os(name).is_some())
-            && stdout(&mut command("--version")).split_whitespace().nth(1) == Some(NEWEST)
+            && stdout(&mut command("--version")).split_whitespace().nth(1) == Some(Release::newest().version)
     });
     *IS_RECORDING
 }

@@ -10,9 +10,9 @@ fn replica(cluster: &Cluster, n: usize, flags: &str) -> Member {
 }
 
 /// Three hosts with the release's directories, and the token at which those stored their voters.
-fn stored_replicas(release: &str) -> (Cluster, u64) {
+fn stored_replicas(release: Release) -> (Cluster, u64) {
     let cluster = Cluster::new(3);
-    stdout(Command::new("cp").arg("-r").arg(format!("{release}/replicas/.")).arg(cluster.dir.path()));
+    stdout(Command::new("cp").arg("-r").arg(release.folder() + "/replicas/.").arg(cluster.dir.path()));
     // This test does not own those ports. A unit test reads the file.
     (0..3).for_each(|n| fs::remove_file(cluster.path(&format!("m{n}/addresses"))).unwrap());
     let seeds = cluster.dir.read("m0/seeds");
@@ -21,7 +21,7 @@ fn stored_replicas(release: &str) -> (Cluster, u64) {
 
 #[test]
 fn stored_replicas_resume_without_an_operator() {
-    each_since(V0_1_6, |release| {
+    each_since("0.1.6", |release| {
         let (cluster, stored) = stored_replicas(release);
         let start = |n| replica(&cluster, n, &format!("--durable-schedules --history-file m{n}.jsonl"));
         let mut members = [0, 1, 2].map(start);
@@ -42,7 +42,7 @@ fn stored_replicas_resume_without_an_operator() {
 
 #[test]
 fn a_stored_lease_lifts_another_cluster() {
-    each_since(V0_1_7, |release| {
+    each_since("0.1.7", |release| {
         let (cluster, stored) = stored_replicas(release);
         fs::remove_dir_all(cluster.path("m0")).unwrap();
         let join = format!("--join any:{} --member-timeout 1s --state-dir", cluster.addrs[0]);
@@ -59,27 +59,18 @@ fn a_stored_lease_lifts_another_cluster() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_stored_replica_brings_its_jobs_to_another_cluster() {
-    each_since(V0_1_8, |release| brings_its_jobs(release, gms(&["run"]), gms(&["run"])));
+    each_since("0.1.8", |release| brings_its_jobs(release, gms(&["run"]), gms(&["run"])));
 }
 
-#[test]
-#[ignore = "needs a released gms"]
-fn a_joiner_brings_its_jobs_with_release_0_1_8() {
-    let old = released("GMS_RELEASED_0_1_8");
-    brings_its_jobs(V0_1_8, build(&old, &["run"]), build(CURRENT, &["run"]));
-    brings_its_jobs(V0_1_8, build(CURRENT, &["run"]), build(&old, &["run"]));
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn a_joiner_brings_its_jobs_with_release_0_1_9() {
-    let old = released("GMS_RELEASED_0_1_9");
-    brings_its_jobs(V0_1_9, build(&old, &["run"]), build(CURRENT, &["run"]));
-    brings_its_jobs(V0_1_9, build(CURRENT, &["run"]), build(&old, &["run"]));
+#[test_releases_since("0.1.8")]
+fn a_joiner_brings_its_jobs_with_release(release: Release) {
+    let old = program_of(release);
+    brings_its_jobs(release, build(&old, &["run"]), build(CURRENT, &["run"]));
+    brings_its_jobs(release, build(CURRENT, &["run"]), build(&old, &["run"]));
 }
 
 /// The joiner's directory has two pauses, an undelivered notice and an open run.
-fn brings_its_jobs(release: &str, founder: Command, joiner: Command) {
+fn brings_its_jobs(release: Release, founder: Command, joiner: Command) {
     let (cluster, _) = stored_replicas(release);
     fs::remove_dir_all(cluster.path("m0")).unwrap();
     let start = |run: Command, n: usize| {
@@ -118,7 +109,7 @@ fn serving_lists_and_diagnoses_keep_their_fields() {
     for route in ["view", "config", "members", "serving?tag=service=web&after=0&wait_ms=1"] {
         tour.http(&format!("GET /v1/{route}"), &Value::Null, 200);
     }
-    tour.record.check("serving.txt", V0_1_7);
+    tour.record.check("serving.txt", "0.1.7");
 }
 
 #[test]
@@ -141,5 +132,5 @@ fn replicas_and_member_lists_keep_their_fields() {
         tour.http(&format!("GET /v1/{route}"), &Value::Null, 200);
     }
     tour.record.add_metrics(&tour.member.http_text("GET /metrics"));
-    tour.record.check("replicas.txt", V0_1_6);
+    tour.record.check("replicas.txt", "0.1.6");
 }

@@ -12,112 +12,14 @@ const JOB: &str = r#"work() { echo "$GMS_TOKEN $WHO" >> out; sleep 0.02; }
 const UDP: &str = "--key gms.key";
 const QUIC: &str = "--transport quic --tls-ca ca.pem --tls-cert a.pem --tls-key a.key";
 
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_1_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_1", 1, UDP);
+#[test_releases_since("0.1.1")]
+fn upgrade_and_downgrade_with_release_over_udp(release: Release) {
+    there_and_back(release, UDP);
 }
 
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_1_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_1", 1, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_2_over_udp() {
-    there_and_back("GMS_RELEASED", 2, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_2_over_quic() {
-    there_and_back("GMS_RELEASED", 2, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_3_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_3", 3, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_3_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_3", 3, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_4_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_4", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_4_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_4", 4, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_5_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_5", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_5_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_5", 4, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_6_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_6", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_6_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_6", 4, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_7_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_7", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_7_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_7", 4, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_8_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_8", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_8_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_8", 4, QUIC);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_9_over_udp() {
-    there_and_back("GMS_RELEASED_0_1_9", 4, UDP);
-}
-
-#[test]
-#[ignore = "needs a released gms"]
-fn upgrade_and_downgrade_with_release_0_1_9_over_quic() {
-    there_and_back("GMS_RELEASED_0_1_9", 4, QUIC);
+#[test_releases_since("0.1.1")]
+fn upgrade_and_downgrade_with_release_over_quic(release: Release) {
+    there_and_back(release, QUIC);
 }
 
 #[test]
@@ -168,9 +70,9 @@ fn up_and_down(old: &str, seeds: usize, order: [usize; 3]) {
     assert!(runs.is_sorted_by(|a, b| a < b), "a time ran twice as the same attempt: {runs:?}");
 }
 
-/// `version` is the newest wire version of the release that `variable` names.
-fn there_and_back(variable: &str, version: u64, transport: &str) {
-    let old = &released(variable);
+fn there_and_back(release: Release, transport: &str) {
+    let old = &program_of(release);
+    let version = release.wire_version.unwrap();
     let has_clients = version > 1;
     let mut cluster = start(old, transport, has_clients, 3);
     let id = cluster[0].get("/v1/view")["cluster_id"].clone();
@@ -224,7 +126,7 @@ fn start(program: &str, transport: &str, stores_seeds: bool, seeds: usize) -> Cl
     let mut cluster = Cluster::new(3);
     cluster.flags = format!("{flags} {state} {transport} --join {}", cluster.addrs[..seeds].join(","));
     for file in ["gms.key", "ca.pem", "a.pem", "a.key"] {
-        cluster.dir.write(file, recorded(V0_1_1, file));
+        cluster.dir.write(file, recorded(Release::of("0.1.1"), file));
     }
     (0..3).for_each(|n| spawn(&mut cluster, n, program));
     cluster.members().for_each(|member| wait_ready(member, 3));

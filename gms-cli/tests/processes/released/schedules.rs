@@ -7,7 +7,8 @@ use super::*;
 #[ignore = "slow, so .ci/run runs it"]
 fn orders_runs_and_crontab_options_keep_working() {
     let dir = tempfile::tempdir().unwrap();
-    let crontab = format!("HOME={}\n{}", dir.path().display(), recorded(V0_1_3, "options.crontab"));
+    let crontab =
+        format!("HOME={}\n{}", dir.path().display(), recorded(Release::of("0.1.3"), "options.crontab"));
     // `gms cron` refuses a file that everyone may write, and this one has mode 0600 under any umask.
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, crontab).unwrap();
@@ -22,7 +23,7 @@ fn orders_runs_and_crontab_options_keep_working() {
     tour.options(dir.path());
     tour.orders();
     tour.runs();
-    tour.record.check("schedules.txt", V0_1_3);
+    tour.record.check("schedules.txt", "0.1.3");
 }
 
 impl Tour {

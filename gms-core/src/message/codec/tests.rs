@@ -16,24 +16,14 @@ const DATAGRAM_KINDS: u8 = DatagramBody::COUNT as u8;
 const FRAME_KINDS: u8 = FrameBody::COUNT as u8;
 const REQUEST_KINDS: u8 = ChangeRequest::COUNT as u8;
 const GOLDEN: &str = "gms-core/src/message/codec/golden.txt";
-/// The golden bytes as each release had them. No test writes these files.
-const RELEASED: [&str; 7] = [
-    "gms-cli/tests/released/b40744b/wire.txt",
-    "gms-cli/tests/released/b3ec37b/wire.txt",
-    "gms-cli/tests/released/7a35d0b/wire.txt",
-    "gms-cli/tests/released/1b17bb2/wire.txt",
-    "gms-cli/tests/released/d849242/wire.txt",
-    "gms-cli/tests/released/e0dcc77/wire.txt",
-    "gms-cli/tests/released/c151a37/wire.txt",
-];
 
 /// After an addition to the format, run this with `GMS_UPDATE_SNAPSHOTS=1`.
 #[test]
 fn every_kind_of_message_has_its_golden_bytes() {
     let actual = messages() + &later::lines();
-    RELEASED
-        .into_iter()
-        .for_each(|record| assert_released_bytes_remain(&gms_lab::in_repository(record), &actual));
+    for release in gms_lab::Release::since("0.1.3") {
+        assert_released_bytes_remain(release, &actual);
+    }
     if std::env::var_os("GMS_UPDATE_SNAPSHOTS").is_some()
         && std::fs::read_to_string(gms_lab::in_repository(GOLDEN)).unwrap() != actual
     {
@@ -44,15 +34,17 @@ fn every_kind_of_message_has_its_golden_bytes() {
     assert!(golden == actual, "run this test with GMS_UPDATE_SNAPSHOTS=1; {GOLDEN} differs: {changed:#?}");
 }
 
-fn assert_released_bytes_remain(record: &str, actual: &str) {
-    let released = std::fs::read_to_string(record).unwrap();
+/// A release's record has the golden bytes as it had them. No test writes that file.
+fn assert_released_bytes_remain(release: gms_lab::Release, actual: &str) {
+    let record = format!("{}/wire.txt", release.folder());
+    let released = std::fs::read_to_string(&record).expect(&record);
     // The reader of a value ignores what follows it, so a value may grow at its end. A message may not.
     let is_kept = |old: &str, new: &str| new == old || old.starts_with("value ") && new.starts_with(old);
     let lost: Vec<_> = released.lines().filter(|old| !actual.lines().any(|new| is_kept(old, new))).collect();
     assert!(!released.is_empty(), "{record} is empty");
     assert!(
         lost.is_empty(),
-        "a release sends these bytes, so add a wire version instead of changing them: {lost:#?}"
+        "{release} sends these bytes, so add a wire version instead of changing them: {lost:#?}"
     );
 }
 
