@@ -1,0 +1,11 @@
+{"at_us":1712690308819863,"member":"b","addr":"127.0.0.1:11002","state":{"out":"unchecked"},"is_late":true}
+{"at_us":1712690308850964,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1712690322283774,"member":"b","addr":"127.0.0.1:11002","state":{"out":"failing"},"is_late":false}
+{"at_us":1712690322718391,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1712690322863048,"member":"b","addr":"127.0.0.1:11002","state":{"out":"draining"},"is_late":false}
+{"at_us":1712690323077985,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1712690324560120,"member":"b","addr":"127.0.0.1:11002","state":{"out":"quiet"},"is_late":false}
+{"at_us":1712690324601960,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1712690373202499,"member":"b","addr":"127.0.0.1:11002","state":{"out":"bad_link"},"is_late":false}
+{"at_us":1712690376215268,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1712690376288488,"member":"c","addr":"127.0.0.1:11003","state":{"out":"removed"},"is_late":false}
