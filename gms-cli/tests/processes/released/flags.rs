@@ -8,9 +8,9 @@ use super::*;
 #[test]
 fn commands_flags_and_defaults_remain() {
     let pattern = |text| Regex::new(text).unwrap();
-    let subcommand = pattern(r"(?m)^  ([a-z]+)  +[A-Z]");
+    let subcommand = pattern(r"(?m)^  ([a-z][a-z-]*)  +[A-Z]");
     let argument = pattern(r"(?m)^ {2,6}(?:(-\w), )?(--[a-z-]+|[<\[][A-Z]\S+)( <)?.*(?:\n+ {7,}.*)*");
-    let detail = pattern(r"\[(env|default):\s+(\S+)\]|\n +- ([a-z]+):");
+    let detail = pattern(r"\[(env|default):\s+(\S+)\]|\n +- ([a-z-]+):");
     let mut record = Record::default();
     let mut names = vec![String::new()];
     while let Some(name) = names.pop() {
