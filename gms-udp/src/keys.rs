@@ -229,9 +229,20 @@ mod tests {
     fn generated_keys_differ_and_can_be_read() {
         let (one, two) = (Key::generate().unwrap(), Key::generate().unwrap());
         assert_ne!(one, two);
+        let secret = STANDARD.decode(one.strip_prefix(PREFIX).unwrap()).unwrap();
+        let expected = derived(&Key::new(&secret.try_into().unwrap()));
         for (before, after) in [("", ""), ("", "\n"), (" ", "\r\n")] {
-            assert!(format!("{before}{}{after}", *one).parse::<Key>().is_ok(), "{after:?}");
+            let key = format!("{before}{}{after}", *one).parse().unwrap();
+            assert_eq!(derived(&key), expected, "{after:?}");
         }
+        assert_ne!(derived(&two.parse().unwrap()), expected);
+    }
+
+    /// Returns bytes that tell keys apart. A fingerprint is so short that two keys may share it.
+    fn derived(key: &Key) -> [u8; 32] {
+        let mut bytes = [0; 32];
+        expand(&key.prk, &[b"test"], HKDF_SHA256).fill(&mut bytes).unwrap();
+        bytes
     }
 
     #[test]

@@ -335,6 +335,9 @@ fn a_record_of_another_process_is_not_taken() {
     test.update(Member { name: "other".into(), version: 1, ..member(5) });
     test.update(Member { endpoint: member(9).endpoint, version: 1, ..member(6) });
     assert_eq!(test.plan(), Plan::Nothing);
+    let own = Member { version: 1, ..member(7) };
+    test.update(own.clone());
+    assert_eq!(test.plan(), Plan::Ready(Change { updated: vec![own.into()], ..test.empty() }));
 }
 
 #[test]
