@@ -252,4 +252,21 @@ mod tests {
             assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next));
         }
     }
+
+    //= docs/protocol.md#lv-8
+    #[test]
+    fn only_a_new_voter_hurries_the_heartbeats() {
+        // The member whose record changes, when it does, and our next round. Members 0 to 2 vote,
+        // and all are new at 0 ms. A change without joiners leaves the view 20 ms to spread.
+        for (changed, now, next) in [(1, 0, 20), (1, 50, 200), (6, 0, 200)] {
+            let mut facts = Facts::of(view_with(33, 3, timing()), 5);
+            let mut heartbeats = Heartbeats::new(facts.now, false);
+            heartbeats.update_recipients(&mut facts);
+            assert!(heartbeats.are_due(&facts));
+            facts.now = Timestamp::from_millis(now);
+            let updated = vec![facts.view.member(&id(changed)).unwrap().clone().into()];
+            heartbeats.confirm_view(&facts, Some(&Change { updated, ..Change::empty(&facts.view, id(0)) }));
+            assert_eq!(heartbeats.poll_timeout(), Timestamp::from_millis(next), "m{changed} at {now}");
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Final checks: what is asked, and which verdict follows.
 
 mod gone;
+mod head_start;
 
 use crate::health::testing::Fixture;
 use crate::io::CommandToken;

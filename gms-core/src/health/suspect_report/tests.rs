@@ -106,6 +106,16 @@ fn a_suspect_defends_itself() {
 }
 
 #[test]
+//= docs/protocol.md#fd-14
+fn a_suspect_among_several_defends_itself() {
+    let mut test = Fixture::new(5, 3);
+    test.hears_accusation(2, 1, &[1, 4], Flags::default());
+    assert_eq!(test.lines_with("heartbeat"), [""; 0]);
+    test.hears_accusation(2, 2, &[3, 4], Flags::default());
+    assert_eq!(test.lines_with("heartbeat"), ["0 heartbeat to m2", "0 heartbeat to m0"]);
+}
+
+#[test]
 //= docs/protocol.md#fd-15
 fn the_coordinator_confirms_an_accusation_and_checks() {
     let mut test = Fixture::new(5, 0);
