@@ -87,8 +87,14 @@ async fn only_a_crashed_members_job_stays_visible() {
     let (_job, ended, _lock) = (m2.role("job"), m2.role("ended"), soon(m2.lock("lock")).await);
     until(&m0, |view| view.role_marks().count() == 2).await;
     drop(ended);
-    until(&m0, |view| view.role("ended").is_none()).await;
+    // An owner that is slow to confirm its turn loses it, and then gets another.
+    let has_owner = |view: &View| view.role("job").is_some_and(|role| role.member().is_some());
+    until(&m0, |view| view.role("ended").is_none() && has_owner(view)).await;
     m2.abort();
+    soon(m2.stopped()).await;
+    // This network gives no sign of a crash. After a silence of T, the check would race with the
+    // voters' reports of an absent owner (ro-7), which end the turn as `Unreachable`.
+    m0.suspect(m2.me().id, "it has stopped").await.unwrap();
     until(&m0, |view| view.roles().is_empty()).await;
     assert_eq!((m0.view().unwrap().role_marks().count(), cause(&m0)), (1, Some(Cause::Crashed)));
 }
