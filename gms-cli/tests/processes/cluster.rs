@@ -201,21 +201,21 @@ fn a_member_that_rejoins_learns_who_died_meanwhile() {
 //= docs/protocol.md#vw-24
 #[test]
 fn only_a_second_removal_lengthens_the_wait() {
-    let seed = free_addr();
-    let mut a = Member::start_at("a", &seed, &[&seed], &[]);
-    let mut b = Member::start("b", &[&seed]);
-    b.wait_lease();
-    a.end_by(Signal::KILL);
-    let a = Member::start_at("a", &seed, &[&seed], &[]);
-    let [first, second] = [(); 2].map(|()| {
-        b.wait_event("rejoined");
-        let remove = || a.http("POST /v1/members/b/remove", r#"{"reason": "test"}"#);
+    // A member that is isolated for T returns without any wait, and the second wait lasts only 2 T.
+    // The test awaits neither, so it takes a T that outlasts it.
+    let cluster = Cluster::with_flags(2, "--member-timeout 5m --heartbeat-interval 200ms");
+    let join = format!("--join {}", cluster.list(&[0]));
+    let [seed, mut guest] = [0, 1].map(|n| cluster.run(n, &join));
+    let [first, second] = ["joined", "rejoined"].map(|event| {
+        guest.wait_event(event);
+        let remove = || seed.http("POST /v1/members/m1/remove", r#"{"reason": "test"}"#);
         until("a removal", remove, |answer| answer.0 == 202);
-        let line = b.wait_log("joins again in ");
+        let line = guest.wait_log("joins again in ");
         words(line.split_once("joins again in ").unwrap().1)[0].parse::<f64>().unwrap()
     });
-    assert!(first <= 1.0 && second == 2.0, "it waited {first} s, and then {second} s");
-    says(&mut gms(&["status", "--at", &b.http]), 2, "It joins again in ");
+    assert!(first <= 1.0 && second == 600.0, "it waited {first} s, and then {second} s");
+    // The member logs the wait before it publishes its state.
+    eventually(&mut ask(&guest, "status"), 2, "It joins again in ");
 }
 
 #[test]

@@ -170,6 +170,32 @@ fn a_seed_that_never_joined_knows_its_seat_at_its_end() {
     assert!(node.is_stopped() && node.me().seat.is_some(), "{:?}", node.me());
 }
 
+/// Only `Excluded` counts as a flap, and lengthens the next wait.
+#[test]
+//= docs/protocol.md#vw-24
+fn a_restart_of_the_seeds_is_no_removal() {
+    let (mut node, view) = settled(0);
+    let mut outputs = Vec::new();
+    for millis in (1_100..5_000).step_by(100) {
+        for (_, output) in run(&mut node, millis) {
+            let Output::Send { to, datagram } = output else { continue };
+            let DatagramBody::FindCoordinator { asked, .. } = datagram.body else { continue };
+            let Some(seat) = (1..3).find(|seat| addr(*seat) == to) else { continue };
+            let successor = ClusterInfo { seat: Some(seat), asked, ..stranger(seat + 10) };
+            let datagram =
+                Datagram { head: Head::default(), body: DatagramBody::Coordinator(Box::new(successor)) };
+            outputs.extend(reply(
+                &mut node,
+                millis,
+                Input::Datagram { from: to, received_at: at(millis), datagram },
+            ));
+        }
+    }
+    let excluded = Event::Excluded { view: view.id(), cause: ExclusionCause::MajorityRestarted };
+    let end = [excluded, Event::Stopped { reason: StopReason::LetGo }].map(Output::Event);
+    assert!(outputs.ends_with(&end), "{outputs:?}");
+}
+
 #[test]
 //= docs/protocol.md#vw-11
 fn a_joiner_ignores_answers_to_another_incarnation() {
