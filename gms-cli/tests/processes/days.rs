@@ -89,7 +89,7 @@ fn a_fault_after_a_deploy_comes_first() {
     site.hosts.dir.wait_for("log3", r#"this member is marked as failing stdout="CRITICAL: disk full""#);
     site.hosts.dir.wait_for("log0", "m3 fails its health check");
     assert_has(&stdout(&mut site.ask(0, "history --json")), &[r#""absences":["#, r#""causes":["failing"]"#]);
-    let gave_up = says(&mut site.ask(3, "wait --serving --timeout 200ms"), 1, "m3 is failing");
+    let gave_up = eventually(&mut site.ask(3, "wait --serving --timeout 200ms"), 1, "m3 is failing");
     assert_has(&gave_up, &["\n  healthy: the cluster works, with 1 failing"]);
 
     site.members[3].end_by(Signal::KILL);

@@ -74,8 +74,11 @@ fn scripts_wait_for_the_cluster() {
     let members = cluster(2);
     let at = &members[0].http;
     assert_eq!(outcome(&["wait", "--members", "2", "--ready", "--at", at]), (0, String::new()));
-    let three = ["wait", "--members", "3", "--timeout", "200ms", "--at", at];
-    ends_with(1, &three, &["the cluster has 2 of 3 members"]);
+    // A member that takes longer than the timeout is rightly reported as silent.
+    let mut three = gms(&["wait", "--members", "3", "--timeout", "200ms", "--at", at]);
+    let (code, _, said) = until("an answer", || streams(&mut three), |it| !it.2.contains("did not answer"));
+    assert_eq!(code, 1, "{said}");
+    assert_has(&said, &["the cluster has 2 of 3 members"]);
 }
 
 #[test]
