@@ -20,7 +20,7 @@ fn a_durable_time_runs_late_and_once() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn without_durability_the_time_is_a_gap() {
-    let outage = Outage::stopped_before_a_time(3, "--log-format=text");
+    let outage = Outage::stopped_before_a_time(3, "");
     outage.expect_a_gap(&outage.start());
 }
 
@@ -120,8 +120,9 @@ impl Outage {
     fn start(&self) -> Vec<Member> {
         let start = |host| {
             let schedule = format!("@every {}s", self.period);
-            let mut lead =
-                self.cluster.member(gms(&["lead", "job", "--schedule", &schedule]), host, self.flag);
+            // Only the log for scripts has each step of a schedule.
+            let lead = gms(&["lead", "job", "--schedule", &schedule, "--log-format", "json"]);
+            let mut lead = self.cluster.member(lead, host, self.flag);
             lead.args(["--", "sh", "-c", "echo $GMS_SCHEDULED_AT >> runs"]);
             Member::spawn(&format!("m{host}"), lead)
         };
@@ -149,9 +150,10 @@ impl Outage {
                 job["owner"].is_string() && job["job"]["progress"]["finished"] == 1 && self.is_next(job, 1)
             });
         }
-        // The owner announces the next time once the end of this one is synced.
-        let owner = until("an owner", || members[0].http(JOB, "").1["owner"].take(), Value::is_string);
-        members.iter().find(|member| owner == member.name.as_str()).unwrap().wait_log("next run");
+        // The owner announces the next time once the end of this one is synced. The job may move meanwhile.
+        let next = humantime::format_rfc3339(UNIX_EPOCH + Duration::from_secs(self.due + self.period));
+        let line = format!(r#""run":"next","scheduled_at":"{next}""#);
+        wait_until("the next time is announced", || members.iter().any(|member| member.has_logged(&line)));
         assert_eq!(self.runs(), 1);
     }
 

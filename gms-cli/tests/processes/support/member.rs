@@ -114,6 +114,11 @@ impl Member {
         }
     }
 
+    /// Whether its log has such a line by now. Like a wait, it consumes the lines up to that one.
+    pub(crate) fn has_logged(&self, text: &str) -> bool {
+        self.log.try_iter().any(|line| line.contains(text))
+    }
+
     /// Waits for a lease, unless the events so far have left it with one.
     pub(crate) fn wait_lease(&mut self) {
         let last = |name: &str| self.seen.iter().rposition(|event| event["event"] == name);
