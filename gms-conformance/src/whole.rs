@@ -62,6 +62,9 @@ pub async fn close_while_busy(kind: &impl Kind) {
 
 /// One transport talks with many.
 pub async fn many_peers(kind: &impl Kind) {
+    // Several kinds at once would exceed the kernel's default hard limit of 4096 descriptors.
+    static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _turn = ONE_AT_A_TIME.lock().await;
     let one = Arc::new(kind.open().await);
     let mut peers = Vec::new();
     for _ in 0..kind.peers() {

@@ -1,5 +1,6 @@
 //! Idle connections, unfinished frames and random bytes must not block the transport or exhaust its memory.
 
+use std::collections::VecDeque;
 use std::net::UdpSocket;
 
 use gms_core::transport::Transport;
@@ -13,12 +14,21 @@ use crate::support::*;
 async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does() {
     raise_descriptors();
     const PER_SOURCE: u64 = 100;
-    let transport = open_with(|limits| limits.incoming_per_source = PER_SOURCE as usize).await;
+    let transport = open_with(|limits| {
+        limits.incoming_per_source = PER_SOURCE as usize;
+        // Only the lack of room may cut a connection.
+        limits.first_words = 10 * LONG;
+    })
+    .await;
     let mut talker = connect(&transport, &[&b"F"[..], &framed(b"before")].concat()).await;
     assert_eq!(bytes(&receive_one(&transport).await), "before");
-    let mut silent = Vec::new();
+    let mut silent = VecDeque::new();
     for _ in 0..2000 {
-        silent.push(in_time(TcpStream::connect(addr(&transport))).await.unwrap());
+        silent.push_back(in_time(TcpStream::connect(addr(&transport))).await.unwrap());
+        // The first in is the first out. Closing our end of those that were cut spares this test's descriptors.
+        if silent.len() > 2 * PER_SOURCE as usize {
+            assert_eq!(read_to_end(&mut silent.pop_front().unwrap()).await, b"");
+        }
     }
     works(&transport).await;
     let stats = transport.stats();
@@ -28,8 +38,6 @@ async fn two_thousand_connections_that_say_nothing_leave_room_for_one_that_does(
     // One that had carried a frame was not pushed out.
     talker.write_all(&framed(b"after")).await.unwrap();
     until(&transport, |i| bytes(i) == "after").await;
-    // The first in is the first out.
-    assert_eq!(read_to_end(&mut silent[0]).await, b"");
 }
 
 //= docs/protocol.md#wr-4
