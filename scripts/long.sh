@@ -92,9 +92,9 @@ portable() {
     compile
     step 30m "compile the portable code" "${cargo[@]}" build --bin gms "${suites[@]}"
     # The examples in that folder are those for Linux.
-    step 10m "portable: UDP" "${cargo[@]}" test --workspace --locked --test udp -- --skip examples::
+    step 10m "portable: UDP" "${cargo[@]}" test --workspace --locked --test udp -- --include-ignored --skip examples::
     # Without an error queue, a QUIC connection to a closed port times out. Three cases demand a refusal.
-    step 10m "portable: QUIC" "${cargo[@]}" test --workspace --locked --test quic -- --skip example:: \
+    step 10m "portable: QUIC" "${cargo[@]}" test --workspace --locked --test quic -- --include-ignored --skip example:: \
         --skip=conformance::{frames::refusal,strict::refusals,whole::giving_up_loses_nothing}
     python_step 10m "portable: the demo and a mixed cluster" python3 -B $mixed "$gms" "$target/portable/debug/gms"
     from_pypi ruff 0.17.8

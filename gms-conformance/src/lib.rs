@@ -113,23 +113,25 @@ impl std::fmt::Debug for Babbler {
 /// Writes the tests of all cases for a kind of transport; `suite!(KIND; watches: crash, silence)` those of some.
 ///
 /// An attribute before the kind takes the place of `#[tokio::test]`: `suite!(#[my::test] KIND)`.
+/// The cases that need IPv6 can get one more: `suite!(#[tokio::test] KIND, ipv6: #[ignore])`.
 #[macro_export]
 macro_rules! suite {
-    (#[$test:meta] $kind:expr) => {
+    (#[$test:meta] $kind:expr $(, ipv6: #[$mark:meta])?) => {
         $crate::suite!(#[$test] $kind; datagrams: delivery, size_limit, batches, nobody_there);
         $crate::suite!(#[$test] $kind; frames: order, size, slow_reader, answers, refusal, broken_midway, deadline);
         $crate::suite!(#[$test] $kind; checks: answered, other_incarnation, refused, accepted_but_silent, garbage, given_up);
         $crate::suite!(#[$test] $kind; watches: goodbye, crash, silence);
         $crate::suite!(#[$test] $kind; proof_of_death: killed, nobody_there, other_incarnation, closed, proxy_dies, shared);
-        $crate::suite!(#[$test] $kind; addresses: ipv6, both_families);
+        $crate::suite!(#[$test] $kind; addresses: $(#[$mark])? ipv6, $(#[$mark])? both_families);
         $crate::suite!(#[$test] $kind; whole: flood, close_while_busy, many_peers, giving_up_loses_nothing);
         $crate::suite!(#[$test] $kind; members: cluster);
     };
-    (#[$test:meta] $kind:expr; $group:ident: $($case:ident),+) => {
+    (#[$test:meta] $kind:expr; $group:ident: $($(#[$mark:meta])? $case:ident),+) => {
         mod $group {
             use super::*;
             $(
                 #[$test]
+                $(#[$mark])?
                 async fn $case() {
                     $crate::$group::$case(&$kind).await;
                 }

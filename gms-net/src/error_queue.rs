@@ -113,6 +113,12 @@ mod tests {
     #[test]
     fn a_datagram_to_a_closed_port_comes_back_with_its_address() {
         reads_refusal("127.0.0.1:0", "127.0.0.1:0", |to| to);
+    }
+
+    //= docs/protocol.md#fd-30
+    #[test]
+    #[ignore = "needs IPv6"]
+    fn a_datagram_to_a_closed_port_comes_back_over_ipv6() {
         reads_refusal("[::1]:0", "[::1]:0", |to| to);
         reads_refusal("[::]:0", "127.0.0.1:0", |to| crate::socket::for_socket(to, true));
     }

@@ -41,7 +41,7 @@ impl Kind for Tcp {
     }
 }
 
-gms_conformance::suite!(Tcp);
+gms_conformance::suite! { #[tokio::test] Tcp, ipv6: #[ignore = "needs IPv6"] }
 
 /// The process that the suite stops or kills.
 #[tokio::test]

@@ -31,13 +31,22 @@ fn receive(reader: &mut Reader, socket: &UdpSocket, read: Read, count: usize) ->
 
 #[test]
 fn datagrams_keep_their_order_source_and_length() {
+    keep_their_order_source_and_length(&["127.0.0.1:0"]);
+}
+
+#[test]
+#[ignore = "needs IPv6"]
+fn datagrams_keep_their_order_source_and_length_over_ipv6() {
+    // IPv6 comes second, because its addresses don't fit where those of IPv4 were.
+    keep_their_order_source_and_length(&["127.0.0.1:0", "[::1]:0"]);
+}
+
+fn keep_their_order_source_and_length(hosts: &[&str]) {
     let reads: [Read; 2] = [Reader::read, |reader, socket| {
         let slots = reader.buffer.chunks_exact_mut(reader.slot_bytes);
         crate::platform::read_one_by_one(socket.as_fd(), slots, &mut reader.arrived)
     }];
-    // IPv6 comes second, because its addresses don't fit where those of IPv4 were.
-    for (host, read) in ["127.0.0.1:0", "[::1]:0"].into_iter().flat_map(|host| reads.map(|read| (host, read)))
-    {
+    for (host, read) in hosts.iter().flat_map(|host| reads.map(|read| (host, read))) {
         let ((sender, from), (socket, to)) = (bind(host, 1 << 20), bind(host, 1 << 20));
         let mut reader = Reader::new(&socket, 50);
         for count in [1, 2, BATCH, BATCH + 1, 3 * BATCH - 1] {
@@ -56,7 +65,7 @@ fn a_failing_recipient_costs_the_others_nothing() {
     // A socket that is connected elsewhere refuses datagrams, and keeps other tests from its port.
     let (refuser, dead) = bind("127.0.0.1:0", 4096);
     refuser.connect(living).unwrap();
-    let (_other, other_family) = bind("[::1]:0", 4096);
+    let other_family: SocketAddr = "[::1]:9".parse().unwrap();
     let mut reader = Reader::new(&socket, 8);
     let numbers: Vec<u8> = (0..4).collect();
     // Every order of the three kinds.
@@ -107,6 +116,18 @@ fn batches_allocate_nothing() {
 #[test]
 //= docs/protocol.md#wr-23
 fn a_wildcard_socket_names_its_source() {
+    let (sender, any) = bind("0.0.0.0:0", 1 << 20);
+    let (socket, to) = bind("127.0.0.1:0", 1 << 20);
+    assert_eq!(send_from(&sender, "127.0.0.2".parse().ok(), 6, |_| (to, &b"heartbeat"[..])).0, 6);
+    let expected = (SocketAddr::from(([127, 0, 0, 2], any.port())), b"heartbeat".to_vec());
+    assert_eq!(receive(&mut Reader::new(&socket, 16), &socket, Reader::read, 6), vec![expected; 6]);
+}
+
+#[cfg(all(target_os = "linux", not(gms_portable)))]
+#[test]
+#[ignore = "needs IPv6"]
+//= docs/protocol.md#wr-23
+fn a_dual_stack_socket_names_its_source() {
     let (sender, any) = bind("[::]:0", 1 << 20);
     let peers = [bind("127.0.0.1:0", 1 << 20), bind("[::1]:0", 1 << 20)];
     let to = |n: usize| (crate::socket::for_socket(peers[n / 3 % 2].1, true), &b"heartbeat"[..]);

@@ -91,5 +91,5 @@ fn teller_of_stories() -> Babbler {
 //= docs/protocol.md#fd-29
 //= docs/protocol.md#wr-1
 //= docs/protocol.md#wr-6
-gms_conformance::suite! { #[gms_lab::test] Quic }
+gms_conformance::suite! { #[gms_lab::test] Quic, ipv6: #[ignore = "needs IPv6"] }
 gms_conformance::suite! { #[gms_lab::test] Quic; strict: bounds, refusals, one_answer, one_connection }

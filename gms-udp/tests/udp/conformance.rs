@@ -106,19 +106,19 @@ async fn babbler(what: &'static str, said: &'static [u8]) -> Babbler {
 //= docs/protocol.md#wr-1
 mod plain {
     use super::*;
-    gms_conformance::suite! { #[gms_lab::test] PLAIN }
+    gms_conformance::suite! { #[gms_lab::test] PLAIN, ipv6: #[ignore = "needs IPv6"] }
     gms_conformance::suite! { #[gms_lab::test] PLAIN; strict: bounds, refusals, one_answer, one_connection }
 }
 
 mod keyed {
     use super::*;
-    gms_conformance::suite! { #[gms_lab::test] KEYED }
+    gms_conformance::suite! { #[gms_lab::test] KEYED, ipv6: #[ignore = "needs IPv6"] }
     gms_conformance::suite! { #[gms_lab::test] KEYED; strict: bounds, refusals, one_answer, one_connection }
 }
 
 mod handed_over {
     use super::*;
-    gms_conformance::suite! { #[gms_lab::test] HANDED_OVER }
+    gms_conformance::suite! { #[gms_lab::test] HANDED_OVER, ipv6: #[ignore = "needs IPv6"] }
     gms_conformance::suite! {
         #[gms_lab::test] HANDED_OVER; strict: bounds, refusals, one_answer, one_connection
     }

@@ -43,6 +43,13 @@ async fn probe_answered(answer: &[u8], closes: bool) -> ProbeReply {
 async fn a_probe_of_nobody_is_refused() {
     let (transport, nobody) = (open().await, unused_addr());
     assert_eq!(in_time(transport.probe(nobody, "who?".into(), LONG)).await, ProbeReply::Refused);
+}
+
+//= docs/protocol.md#fd-21
+#[gms_lab::test]
+#[ignore = "needs IPv6"]
+async fn a_probe_of_nobody_is_refused_over_ipv6() {
+    let (transport, nobody) = (open().await, unused_addr());
     let v6 = SocketAddr::new("::1".parse().unwrap(), nobody.port());
     assert_eq!(in_time(transport.probe(v6, "who?".into(), LONG)).await, ProbeReply::Refused);
 }
