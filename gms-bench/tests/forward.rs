@@ -6,10 +6,10 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_gms-bench");
 
 #[test]
 fn moved_commands_are_forwarded_or_built() {
-    // Unlike a symbolic link, a hard link moves the folder in which the program looks.
-    let dir = tempfile::tempdir_in(std::path::Path::new(PROGRAM).with_file_name("")).unwrap();
+    // Unlike a symbolic link, a copy moves the folder in which the program looks.
+    let dir = tempfile::tempdir().unwrap();
     let bench = dir.path().join("gms-bench");
-    std::fs::hard_link(PROGRAM, &bench).unwrap();
+    std::fs::copy(PROGRAM, &bench).unwrap();
     let check = |line: &str, cargo: Option<&str>, code: i32, text: &str| {
         let mut command = Command::new(&bench);
         command.args(line.split(' ')).env_clear().env("PATH", dir.path());

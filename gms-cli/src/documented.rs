@@ -155,10 +155,11 @@ fn the_command_lines_in_examples_parse() {
     let lines = found(r"(?m)^(?:\$ )?(gms [^#>|&\n]+)", &blocks);
     assert!(lines.len() > 25, "{lines:?}");
     let word = Regex::new(r#""[^"]*"|'[^']*'|\S+"#).unwrap();
+    let program = crate::args::environment::without_variables(crate::args::command());
     for line in &lines {
         let line = line.replace("$GMS_AT", "unix:/run/gms/gms.sock");
         let words = word.find_iter(&line).map(|it| it.as_str().trim_matches('"'));
-        if let Err(error) = crate::args::command().try_get_matches_from(words) {
+        if let Err(error) = program.clone().try_get_matches_from(words) {
             panic!("{line}\n{error}");
         }
     }

@@ -33,6 +33,11 @@ static IS_DEFAULT: AtomicBool = AtomicBool::new(false);
 /// Whether this user could not read a file of the service's variables.
 static HAS_SKIPPED_FILE: AtomicBool = AtomicBool::new(false);
 
+/// Whether this host has that file of the package. Our tests hide the package, which may be installed where they run.
+pub(crate) fn has(file: impl AsRef<Path>) -> bool {
+    env::var_os("GMS_TEST_NO_PACKAGE").is_none() && file.as_ref().exists()
+}
+
 /// Says that the user has named no member.
 pub(crate) fn allow_socket() {
     IS_DEFAULT.store(true, Ordering::Relaxed);
@@ -130,7 +135,7 @@ fn ask_systemd() -> Option<String> {
 /// Returns the file of the member's unit, if this host has one.
 pub(crate) fn unit_file() -> Option<PathBuf> {
     let units = ["/etc", "/usr/lib", "/lib"].map(|root| Path::new(root).join("systemd/system").join(UNIT));
-    units.into_iter().find(|unit| unit.exists())
+    units.into_iter().find(|unit| has(unit))
 }
 
 /// Returns the package's own variables, for a host without a running systemd, such as an image.

@@ -6,7 +6,6 @@
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
@@ -37,7 +36,7 @@ pub(crate) fn located(at: &At) -> At {
     };
     let takes_socket = package::is_socket_allowed()
         && at.at == network::default_http()
-        && Path::new(package::SOCKET).exists()
+        && package::has(package::SOCKET)
         && is_closed()
         && may_use_socket();
     if takes_socket { At { at: package_socket(), ..at.clone() } } else { at.clone() }
@@ -110,7 +109,7 @@ impl LocalSocket {
     /// The socket's client for taking jobs and locks, if `--operators` limits privileges to a Unix group.
     /// Only the socket identifies the caller: over TCP, even root is anonymous.
     pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
-        if self.has_secret || !Path::new(package::SOCKET).exists() {
+        if self.has_secret || !package::has(package::SOCKET) {
             return None;
         }
         // The timeout is short, so that a frozen local member can't delay a request to another member.

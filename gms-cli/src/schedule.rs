@@ -9,7 +9,7 @@ use std::time::Duration;
 use croner::parser::{CronParser, FixedTimeRule};
 use croner::{Cron, JobType, YEAR_UPPER_LIMIT};
 use gms_core::roles::{SCHEDULE_BYTES_MAX, key_hash};
-use jiff::tz::TimeZone;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
 /// The name of each field, and its values.
@@ -143,11 +143,20 @@ pub(crate) fn time_zone(name: &str) -> Result<TimeZone, String> {
         return Ok(TimeZone::UTC);
     }
     // `localtime` would look the same on hosts that disagree.
-    let zone =
-        TimeZone::get(name).ok().filter(|zone| zone.iana_name().is_some_and(|name| name != "localtime"));
+    let zone = zones().get(name).ok().filter(|zone| zone.iana_name().is_some_and(|name| name != "localtime"));
     zone.ok_or_else(|| {
-        "unknown time zone: write a name such as Europe/Berlin, and check that tzdata is installed".into()
+        "unknown time zone: write a name such as Europe/Berlin, and check that tzdata is installed; \
+         old names such as Japan or US/Eastern may need tzdata-legacy"
+            .into()
     })
+}
+
+/// The host's time zones. Unit tests bring their own, because a host may have none.
+fn zones() -> &'static TimeZoneDatabase {
+    cfg_select! {
+        test => &tests::ZONES,
+        _ => jiff::tz::db(),
+    }
 }
 
 #[derive(Clone, Debug)]

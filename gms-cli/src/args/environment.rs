@@ -14,10 +14,16 @@ pub(crate) fn without_empty_variables(command: Command) -> Command {
     without(command, &|variable| std::env::var_os(variable).is_some_and(|value| value.is_empty()))
 }
 
-fn without(command: Command, is_empty: &dyn Fn(&OsStr) -> bool) -> Command {
+/// `command` without any variable, so that the user's settings don't change a unit test.
+#[cfg(test)]
+pub(crate) fn without_variables(command: Command) -> Command {
+    without(command, &|_| true)
+}
+
+fn without(command: Command, is_unwanted: &dyn Fn(&OsStr) -> bool) -> Command {
     command
-        .mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(Resettable::Reset) } else { arg })
-        .mut_subcommands(|command| without(command, is_empty))
+        .mut_args(|arg| if arg.get_env().is_some_and(is_unwanted) { arg.env(Resettable::Reset) } else { arg })
+        .mut_subcommands(|command| without(command, is_unwanted))
 }
 
 /// Reads `GMS_HTTP_TOKEN`, the former name of `GMS_HTTP_SECRET`, if only that one is set.

@@ -108,6 +108,13 @@ impl Cli {
         });
         Ok(Self { has_default_timeout, ..cli })
     }
+
+    /// Parses these words alone. clap's own methods would also read the environment of whoever runs the tests.
+    #[cfg(test)]
+    pub(crate) fn from_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Self, clap::Error> {
+        let matches = environment::without_variables(Self::command()).try_get_matches_from(words)?;
+        Self::from_arg_matches(&matches)
+    }
 }
 
 /// Empties the commands that `args` don't choose. Copying all their flags would slow each start down.

@@ -354,7 +354,7 @@ pub(super) fn configured(
 /// Whether a command that was given no file is to use the package's settings.
 pub(crate) fn is_packaged() -> bool {
     let is_named = std::env::var_os("GMS_CONFIG").is_some_and(|file| !file.is_empty());
-    !is_named && usual_file().is_none() && Path::new(package::SETTINGS).exists()
+    !is_named && usual_file().is_none() && package::has(package::SETTINGS)
 }
 
 /// `gms.toml` in the working directory.

@@ -2,8 +2,6 @@
 
 mod reference;
 
-use clap::Parser as _;
-
 use super::*;
 
 /// Most flags that `-h` shows, besides `-h` itself.
@@ -143,7 +141,7 @@ fn the_command_line_is_consistent() {
 }
 
 fn refusal(args: &[&str]) -> String {
-    let error = Cli::try_parse_from(args).unwrap_err();
+    let error = Cli::from_words(args.iter().copied()).unwrap_err();
     assert_eq!(error.exit_code(), 2, "{error}");
     error.to_string()
 }
@@ -172,7 +170,7 @@ fn bad_values_are_refused_with_what_to_write_instead() {
 fn a_long_name_is_refused_with_the_limit() {
     let longest = "x".repeat(91);
     for prefix in ["", "any:", "other,"] {
-        assert!(Cli::try_parse_from(["gms", "run", "--join", &format!("{prefix}{longest}")]).is_ok());
+        assert!(Cli::from_words(["gms", "run", "--join", &format!("{prefix}{longest}")]).is_ok());
         let text = refusal(&["gms", "run", "--join", &format!("{prefix}{longest}x")]);
         assert!(text.contains("is too long (at most 96 bytes with its port, so 91 before :7790)"), "{text}");
         assert!(text.contains("use a shorter name") && !text.contains("write "), "{text}");
@@ -184,7 +182,7 @@ fn a_long_name_is_refused_with_the_limit() {
 #[test]
 fn seeds_may_be_repeated_and_separated_by_commas() {
     let mut cli =
-        Cli::try_parse_from(["gms", "run", "--join", "a:1,b:2", "--join", "C", "--tag", "k=v=w"]).unwrap();
+        Cli::from_words(["gms", "run", "--join", "a:1,b:2", "--join", "C", "--tag", "k=v=w"]).unwrap();
     assert!(lists::split(&mut cli.command).is_empty());
     let Command::Run(args) = cli.command else { panic!("run was asked for") };
     assert_eq!(args.join, ["a:1", "b:2", "c:7790"]);
@@ -209,7 +207,7 @@ fn seed_commands_split_their_lists() {
         "gms doctor --join",
         "gms certs member m --host",
     ] {
-        let mut cli = Cli::try_parse_from(line.split(' ').chain(["a:1; b:2,"])).unwrap();
+        let mut cli = Cli::from_words(line.split(' ').chain(["a:1; b:2,"])).unwrap();
         lists::split(&mut cli.command);
         assert!(format!("{cli:?}").contains(r#"["a:1", "b:2"]"#), "{cli:?}");
     }
@@ -219,7 +217,7 @@ fn seed_commands_split_their_lists() {
 fn heartbeats_go_to_all_or_to_few_or_as_the_size_wants_it() {
     use gms_core::config::HeartbeatRecipients::{All, Auto, Predecessors};
     for (text, expected) in [("auto", Auto), ("all", All), ("3", Predecessors(3))] {
-        let cli = Cli::try_parse_from(["gms", "run", "--heartbeat-recipients", text]).unwrap();
+        let cli = Cli::from_words(["gms", "run", "--heartbeat-recipients", text]).unwrap();
         let Command::Run(args) = cli.command else { panic!("run was asked for") };
         assert_eq!(args.timing.heartbeat_recipients, Some(expected));
     }

@@ -47,7 +47,8 @@ mod tests {
     use super::*;
 
     fn said(line: &str) -> Option<String> {
-        match crate::args::command().try_get_matches_from(line.split(' ')) {
+        let command = crate::args::environment::without_variables(crate::args::command());
+        match command.try_get_matches_from(line.split(' ')) {
             Ok(matches) => doubt(&matches),
             Err(error) => Some(error.to_string()),
         }

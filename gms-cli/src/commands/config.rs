@@ -242,7 +242,9 @@ mod tests {
     fn settings_are_shown_with_where_they_come_from() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "member_timeout = \"2s\"").unwrap();
-        let text = show(all_flags(), Some(file.path())).unwrap();
+        // The user's variables would win. A flag without any variable is no setting, so each gets an unset one.
+        let unset = |arg: Arg| if arg.get_env().is_some() { arg.env("GMS_TEST_UNSET") } else { arg };
+        let text = show(all_flags().mut_args(unset), Some(file.path())).unwrap();
         let line = |key: &str| text.lines().find(|line| line.starts_with(key)).unwrap().to_owned();
         assert!(
             line("member_timeout").contains("2s")

@@ -58,8 +58,6 @@ mod tests {
     use std::io::{BufRead as _, BufReader, Write as _};
     use std::net::TcpListener;
 
-    use clap::Parser as _;
-
     use super::*;
     use crate::args::Cli;
 
@@ -79,7 +77,7 @@ mod tests {
                 BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
                 write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
             });
-            let mut command = Cli::try_parse_from(line.split(' ')).unwrap().command;
+            let mut command = Cli::from_words(line.split(' ')).unwrap().command;
             scale_default(&mut command).unwrap();
             assert_eq!(slow_request(&mut command).unwrap().timeout.as_secs(), seconds, "{line}");
         }

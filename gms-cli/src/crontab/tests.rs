@@ -29,8 +29,8 @@ fn times_have_the_forms_of_real_crontabs() {
         ("@DAILY x", "0 0 * * * UTC"),
         ("@every 1h 30m x", "@every 1h 30m"),
         ("7~7 3~3 * * * x", "7 3 * * * UTC"),
-        ("CRON_TZ=Japan\n0 3 * * * x", "0 3 * * * Japan"),
-        ("CRON_TZ=Japan\nCRON_TZ=\n0 3 * * * x", "0 3 * * * UTC"),
+        ("CRON_TZ=Asia/Tokyo\n0 3 * * * x", "0 3 * * * Asia/Tokyo"),
+        ("CRON_TZ=Asia/Tokyo\nCRON_TZ=\n0 3 * * * x", "0 3 * * * UTC"),
     ] {
         let entry = jobs(line).remove(0);
         assert_eq!((entry.schedule.text().as_str(), entry.command.as_str()), (expected, "x"), "{line}");
@@ -161,7 +161,7 @@ fn what_cron_reads_in_a_surprising_way_gets_a_warning() {
         ("@daily x > $(date +%F)", r"write \%"),
         ("PATH=$PATH:/opt", "expands neither"),
         ("A=b # c", "follows the #"),
-        ("TZ=Japan\n@daily x\n@daily y", "set CRON_TZ"),
+        ("TZ=Asia/Tokyo\n@daily x\n@daily y", "set CRON_TZ"),
         ("@daily cat%a ", "part of the input"),
         ("\x1b[32mA=b", "colour code"),
         ("RANDOM_DELAY=5", "0~30"),
@@ -224,7 +224,7 @@ fn a_mistake_stops_only_its_own_jobs() {
         ("# gms: name=a\nnonsense\n@daily x\n@daily b", "b"),
         ("# gms: name=x\n\n# gms: name=a\n@daily a\n@daily b", "ab"),
         ("DIR: /tmp\nset TO=/tmp\n@daily x $DIR\n@daily x ${TO}\n@daily b $HOME", "b"),
-        ("CRON_TZ Japan\n@daily x", ""),
+        ("CRON_TZ Asia/Tokyo\n@daily x", ""),
         ("export DIR=/tmp\n@daily x", ""),
         ("DIR=caf\u{fffd}\n@daily x", ""),
         ("MAILTO='ops\nCRON_TZ=UTC 0 3 * * * x\n0 25 * * * A=1 x\n@daily b", "b"),

@@ -1,4 +1,10 @@
+use std::sync::LazyLock;
+
 use super::*;
+
+pub(super) static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(|| {
+    TimeZoneDatabase::from_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/zoneinfo")).unwrap()
+});
 
 fn utc(text: &str) -> Schedule {
     Schedule { expression: Expression::parse(text).unwrap(), zone: TimeZone::UTC }
@@ -104,6 +110,11 @@ fn a_bad_expression_names_its_mistake() {
     for zone in ["Europe/Berlim", "localtime", "Etc/Unknown", ""] {
         time_zone(zone).unwrap_err();
     }
+}
+
+#[test]
+fn an_old_name_of_a_zone_points_to_its_package() {
+    assert!(time_zone("Japan").unwrap_err().contains("tzdata-legacy"));
 }
 
 #[test]

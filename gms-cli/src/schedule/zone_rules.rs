@@ -6,12 +6,12 @@
 use gms_core::roles::Progress;
 use jiff::tz::TimeZone;
 
-use super::Schedule;
+use super::{Schedule, zones};
 
 impl Schedule {
     /// The zone as tzdata has it now. The library looks at the file at most every five minutes.
     pub(super) fn present_zone(&self) -> TimeZone {
-        let installed = self.zone_in_force().iana_name().and_then(|name| TimeZone::get(name).ok());
+        let installed = self.zone_in_force().iana_name().and_then(|name| zones().get(name).ok());
         installed.unwrap_or_else(|| self.zone_in_force().clone())
     }
 
@@ -46,8 +46,8 @@ mod tests {
 
     #[test]
     fn a_waiting_job_follows_new_rules() {
-        let old_rules = std::fs::read("/usr/share/zoneinfo/Europe/Helsinki").unwrap();
-        let loaded = TimeZone::tzif("Europe/Berlin", &old_rules).unwrap();
+        let old_rules = include_bytes!("../../tests/zoneinfo/Europe/Helsinki");
+        let loaded = TimeZone::tzif("Europe/Berlin", old_rules).unwrap();
         assert_eq!(nightly(loaded).slot_after(DAY), Some(DAY + 2 * HOUR));
     }
 

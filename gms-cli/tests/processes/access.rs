@@ -128,6 +128,7 @@ fn on_packaged_host(script: &str) {
     gms_lab::require(&[&["unshare"][..], &unshare, &[probe]].concat());
     let mut command = build("unshare", &unshare);
     command.arg(format!("{HOST}{script}")).env("PROGRAM", gms(&[]).get_program());
+    command.env_remove("GMS_TEST_NO_PACKAGE");
     command.env("UNIT", concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/systemd/gms.service"));
     let (code, stdout, stderr) = streams(&mut command);
     assert_eq!(code, 0, "{stderr}\n{stdout}");

@@ -36,7 +36,7 @@ mod watched;
 
 use crate::support::*;
 use host::{Host, T, both_ways};
-use scene::{Scene, WORK, expect_end, works};
+use scene::{Scene, WORK, expect_end};
 
 /// Appends its fencing token and its member's index to the file `out` every 5 ms, until SIGTERM.
 const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> out; sleep 0.005; done"#;

@@ -65,7 +65,7 @@ fn a_joiner_blames_its_key() {
 fn two_seeds_get_a_note_and_stay_healthy() {
     let members = cluster(2);
     expect(&members[0].http, "status", 0, "Note: With two voters, the cluster stops when either fails.");
-    let text = ask(0, &["doctor", "--bind", "127.0.0.1:0", "--join", &seeds(&members)]);
+    let text = ask(0, &["doctor", "--bind", "127.0.0.1:0", "--http", "off", "--join", &seeds(&members)]);
     assert!(text.contains("note     seeds: with two voters"), "{text}");
 }
 

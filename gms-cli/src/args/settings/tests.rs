@@ -1,12 +1,13 @@
 use clap::FromArgMatches as _;
 
 use super::*;
+use crate::args::environment::without_variables;
 use crate::args::{Cli, Command as Asked, command};
 
 fn run(text: &str, args: &[&str]) -> Box<RunArgs> {
     let settings = Settings::parse(text).unwrap();
     let command = command().mut_subcommand("run", |run| settings.apply(run));
-    let matches = command.try_get_matches_from([&["gms", "run"], args].concat()).unwrap();
+    let matches = without_variables(command).try_get_matches_from([&["gms", "run"], args].concat()).unwrap();
     let Asked::Run(args) = Cli::from_arg_matches(&matches).unwrap().command else {
         panic!("run was asked for")
     };

@@ -73,7 +73,6 @@ pub(super) fn is_same(args: &MembersArgs, old: &[Member], new: &[Member], is_sta
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
     use gms_api::testing::sample;
     use serde_json::json;
 
@@ -81,7 +80,7 @@ mod tests {
     use crate::args::{Cli, Command};
 
     fn args(flags: &str) -> MembersArgs {
-        let cli = Cli::try_parse_from(["gms", "members"].into_iter().chain(flags.split(' '))).unwrap();
+        let cli = Cli::from_words(["gms", "members"].into_iter().chain(flags.split(' '))).unwrap();
         let Command::Members(args) = cli.command else { panic!("members was asked for") };
         args
     }

@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn a_mounted_or_broken_localtime_is_doubted() {
-        let doubt = |file| file_doubt(&Path::new("/usr/share/zoneinfo").join(file), &TimeZone::UTC);
+        let zones = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zoneinfo");
+        let doubt = |file| file_doubt(&zones.join(file), &TimeZone::UTC);
         assert!(doubt("Europe/London").unwrap().contains("another zone"));
         assert!(doubt("Europe").unwrap().contains("can't be read"));
         assert_eq!([doubt("Etc/GMT"), doubt("missing")], [None; 2]);

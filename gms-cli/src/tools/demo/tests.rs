@@ -1,13 +1,11 @@
 //! Which plans the demo refuses, and which victims it picks.
 
-use clap::Parser as _;
-
 use super::plan::Plan;
 use crate::args::{Cli, Command};
 use crate::exit::{Code, Failure};
 
 fn plan(args: &[&str]) -> Result<Plan, Failure> {
-    let cli = Cli::try_parse_from([&["gms", "demo"], args].concat()).unwrap();
+    let cli = Cli::from_words([&["gms", "demo"], args].concat()).unwrap();
     let Command::Demo(args) = cli.command else { panic!("demo was asked for") };
     Plan::of(&args)
 }
@@ -52,7 +50,7 @@ fn a_diagram_that_cannot_be_written_is_refused_before_anything_runs_and_one_that
     std::fs::write(&file, "old").unwrap();
     super::can_write(&file).unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "old");
-    let cli = Cli::try_parse_from(["gms", "demo", "--diagram", "/nonexistent/death.svg"]).unwrap();
+    let cli = Cli::from_words(["gms", "demo", "--diagram", "/nonexistent/death.svg"]).unwrap();
     let Command::Demo(args) = cli.command else { panic!("demo was asked for") };
     assert_eq!(super::command(&args).unwrap_err().code, Code::Usage);
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::Parser as _;
 use gms_sim::run::{self, Spectator};
 use gms_sim::scenario::{Fault, Scenario, Step};
 use gms_sim::{ScenarioError, World};
@@ -15,7 +14,7 @@ use crate::tools::diagram::{self, Sequence, Window};
 use crate::trace::{Line, parse};
 
 fn args(flags: &[&str]) -> SimulateArgs {
-    let cli = Cli::try_parse_from([&["gms", "simulate"], flags].concat()).unwrap();
+    let cli = Cli::from_words([&["gms", "simulate"], flags].concat()).unwrap();
     let Command::Simulate(args) = cli.command else { panic!("simulate was asked for") };
     *args
 }

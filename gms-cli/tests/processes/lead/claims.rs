@@ -102,7 +102,7 @@ fn python(script: &str) -> String {
 fn can_prove() -> bool {
     let script = "import socket; socket.send_fds; SO_PEERPIDFD = 77; \
                   socket.socketpair()[0].getsockopt(socket.SOL_SOCKET, SO_PEERPIDFD)";
-    works(&["python3", "-c", script], "a test of proofs")
+    scene::works(&["python3", "-c", script], "a test of proofs")
 }
 
 #[test]

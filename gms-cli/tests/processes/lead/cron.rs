@@ -94,7 +94,7 @@ fn the_death_of_one_runs_guardians_spares_the_other_runs() {
     let _cron = as_client(&host, "b");
     host.program(1);
     let [x, y] = ["x", "y"].map(|name| host.read(name).split_whitespace().map(pid).collect::<Vec<_>>());
-    let outer = host.expect(&format!("ps -o ppid= -p {}", x[1]), 0, "");
+    let outer = host.expect(&format!("sed -n 's/^PPid://p' /proc/{}/status", x[1]), 0, "");
     [pid(outer.trim()), x[1]].into_iter().for_each(|guardian| drop(send_signal(guardian, Signal::KILL)));
     expect_end(x[0]);
     host.program(2);
@@ -118,9 +118,18 @@ fn idle_jobs_have_no_processes() {
 
 #[test]
 fn a_job_starts_as_under_cron() {
+    starts_as_under_cron(stdout(Command::new("id").arg("-un")).trim());
+}
+
+#[test]
+#[ignore = "needs root"]
+fn another_users_job_starts_as_under_cron() {
+    gms_lab::require(&["setpriv", "--reuid=65534", "true"]);
+    starts_as_under_cron("nobody");
+}
+
+fn starts_as_under_cron(user: &str) {
     let host = Host::start();
-    let is_root = works(&["setpriv", "--reuid=65534", "true"], "jobs of another user");
-    let user = if is_root { "nobody".into() } else { host.expect("id -un", 0, "").trim().to_owned() };
     let command =
         r#"(id -un; id -G; pwd; echo "$LOGNAME $PATH $0 [$A] [$WORK]"; cat) > new; mv new seen%100\%%end"#;
     host.crontab("b", &format!("SHELL=/bin/bash\nA = ' a $B'\n@every 1s {user} {command}"));
@@ -153,11 +162,11 @@ fn doubtful_values_of_gms_lead_get_a_warning() {
         ("A", &["--schedule", "*/90 * * * *"], "write \"@every 90m\""),
         ("TZ", &["--schedule", "@daily"], "set --time-zone"),
         ("CRON_TZ", &["--schedule", "@daily"], "set --time-zone"),
-        ("A", &["--schedule", "CRON_TZ=Japan @daily", "--time-zone", "UTC"], "has no effect"),
+        ("A", &["--schedule", "CRON_TZ=Asia/Tokyo @daily", "--time-zone", "UTC"], "has no effect"),
     ] {
         // Without --join, it ends before it opens a port.
         let mut lead = gms(&[&["lead", "x"], flags, &["--", "true"]].concat());
-        assert_has(&streams(lead.env(variable, "Japan")).2, &[warning]);
+        assert_has(&streams(lead.env(variable, "Asia/Tokyo")).2, &[warning]);
     }
 }
 

@@ -59,7 +59,7 @@ fn directory(host: &Host, name: &str) -> String {
     let answer = format!(r"printf '{name}:x:'$(id -u):$(id -g)':Ren\351:/:/bin/sh\n'");
     host.crontab(&format!("{name}/getent"), &answer);
     host.expect(&format!("sed -i '1i #!/bin/sh' {name}/getent; chmod +x {name}/getent"), 0, "");
-    format!("env PATH=$PWD/{name}:$PATH")
+    format!(r#"env "PATH=$PWD/{name}:$PATH""#)
 }
 
 #[test]

@@ -4,7 +4,8 @@ use super::*;
 
 /// Runs the script with a hosts file that it may change, no DNS, and an empty `/run/gms`.
 pub(super) fn with_own_mounts(host: &Host, script: &str, text: &str) {
-    let mounts = "mount -t tmpfs none /run; mkdir /run/gms; touch /run/hosts; echo 'hosts: files' > /run/nss
+    let mounts = "unset GMS_TEST_NO_PACKAGE
+        mount -t tmpfs none /run; mkdir /run/gms; touch /run/hosts; echo 'hosts: files' > /run/nss
         mount --bind /run/hosts /etc/hosts; mount --bind /run/nss /etc/nsswitch.conf";
     gms_lab::require(&["unshare", "-rm", "sh", "-ec", mounts]);
     host.dir.write("script", format!("{mounts}\n{script}"));

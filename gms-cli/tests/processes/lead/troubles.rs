@@ -200,11 +200,11 @@ fn a_corrected_time_zone_takes_effect() {
     let _owner = host.spawn("gms cron b --time-zone UTC --at $GMS_AT");
     host.wait_output("jobs", |jobs| jobs.matches("scheduled").count() == 2);
     let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc
-        ln -s /usr/share/zoneinfo/Europe/Berlin /etc/localtime
+        unset TZ; ln -s "$TZDIR/Europe/Berlin" /etc/localtime
         gms cron b --at $GMS_AT & trap 'kill $!' EXIT
         until gms status | grep -q 'time zone is'; do sleep 0.1; done
         test "$(gms status | grep -c "time zone is Europe/Berlin; the others use UTC")" = 1
-        ln -sfn /usr/share/zoneinfo/UTC /etc/localtime
+        ln -sfn "$TZDIR/UTC" /etc/localtime
         until gms status; do sleep 0.1; done"#;
     with_own_mounts(&host, script, "healthy");
 }

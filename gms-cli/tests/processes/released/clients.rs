@@ -49,9 +49,10 @@ fn job_unit(dir: &Path) -> Command {
     let unit = JOB_UNIT.replace("\\\n", " ");
     let line = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap();
     let line = line.replace("$$", "$").replace("%i", "report").replace("/run/gms", dir.to_str().unwrap());
-    let line = line.replace("/usr/bin/gms", gms(&[]).get_program().to_str().unwrap());
+    let line = line.replace("/usr/bin/gms", r#""$PROGRAM""#);
     // The shell splits this line as systemd does.
     let mut lead = build("/bin/sh", &["-c", &format!("exec {line}")]);
+    lead.env("PROGRAM", gms(&[]).get_program());
     lead.envs(variables.map(|(name, value)| (name, value.trim_matches('\'')))).current_dir(dir);
     lead
 }

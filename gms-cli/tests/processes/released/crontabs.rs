@@ -32,7 +32,6 @@ fn jobs_in_a_folder_keep_their_names() {
 }
 
 #[test]
-#[ignore = "needs tzdata"]
 fn a_crontab_keeps_its_time_zones() {
     is_read_alike("zones", "");
 }

@@ -7,6 +7,10 @@ use rustix::process::{PidfdFlags, pidfd_open};
 
 use super::*;
 
+/// The only variables that commands get from the user who runs the tests.
+const INHERITED: [&str; 7] =
+    ["PATH", "HOME", "USER", "TMPDIR", "LD_LIBRARY_PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
+
 /// The program, without the environment of the user who runs the tests.
 ///
 /// `GMS_TEST_PROGRAM` names another build to test.
@@ -18,10 +22,14 @@ pub(crate) fn gms(args: &[&str]) -> Command {
 pub(crate) fn build(path: &str, args: &[&str]) -> Command {
     let mut command = Command::new(path);
     for (variable, _) in std::env::vars_os() {
-        if variable.to_string_lossy().starts_with("GMS_") {
+        // After `env_clear`, `Command` would fork this large process.
+        if !INHERITED.iter().any(|name| variable == *name) {
             command.env_remove(variable);
         }
     }
+    // The host may have any zone, or no tzdata.
+    command.env("TZ", "UTC").env("TZDIR", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/zoneinfo"));
+    command.env("GMS_TEST_NO_PACKAGE", "1");
     command.args(args);
     command
 }

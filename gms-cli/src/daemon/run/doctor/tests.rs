@@ -1,6 +1,5 @@
 //! Tests how `gms doctor` grades and explains each answer that it can get from a seed.
 
-use clap::Parser as _;
 use gms_core::member::MemberId;
 use gms_core::protocol::message::{Asked, ClusterInfo};
 use gms_core::seeds::{SeedList, SeedName};
@@ -13,7 +12,7 @@ use crate::args::{Cli, Command};
 const JOIN: &str = "10.0.0.1:7790,10.0.0.2:7790,10.0.0.3:7790";
 
 fn args() -> RunArgs {
-    let cli = Cli::parse_from(["gms", "doctor", "--key", "gms.key", "--join", JOIN]);
+    let cli = Cli::from_words(["gms", "doctor", "--key", "gms.key", "--join", JOIN]).unwrap();
     let Command::Doctor(args) = cli.command else { panic!("another command") };
     let mut run = args.run;
     crate::args::lists::split_member(&mut run);

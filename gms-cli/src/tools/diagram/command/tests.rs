@@ -2,8 +2,6 @@
 
 use std::io::Write as _;
 
-use clap::Parser as _;
-
 use super::*;
 use crate::args::{Cli, Command};
 use crate::tools::diagram::traces::MESSAGES_MAX;
@@ -24,7 +22,7 @@ fn trace(lines: &[(u64, &str)]) -> tempfile::NamedTempFile {
 
 fn drawn(file: &tempfile::NamedTempFile, flags: &[&str]) -> Result<(String, String), Failure> {
     let file = file.path().to_str().unwrap();
-    let cli = Cli::parse_from([&["gms", "diagram", file], flags].concat());
+    let cli = Cli::from_words([&["gms", "diagram", file], flags].concat()).unwrap();
     let Command::Diagram(args) = cli.command else { panic!("another command") };
     let (sequence, notes) = draw(&read(&args)?, &args)?;
     Ok((text(&sequence), notes.join("\n")))
@@ -142,7 +140,8 @@ fn a_chosen_time_bounds_the_messages_in_memory() {
     let count = MESSAGES_MAX as u64 + 1000;
     let file = trace(&Vec::from_iter((0..count).map(|second| (second, sent))));
     let read = |flags: &[&str]| {
-        let cli = Cli::parse_from([&["gms", "diagram", file.path().to_str().unwrap()], flags].concat());
+        let cli =
+            Cli::from_words([&["gms", "diagram", file.path().to_str().unwrap()], flags].concat()).unwrap();
         let Command::Diagram(args) = cli.command else { panic!("another command") };
         let traces = read(&args).unwrap();
         (traces.lines().count(), traces.cut_at.is_some())
