@@ -7,7 +7,7 @@ install_packages() {
     for each in ip:iproute2 nft:nftables chromedriver:chromium-driver arping:iputils-arping curl:curl jq:jq \
         keepalived:keepalived haproxy:haproxy nginx:nginx node:nodejs openssl:openssl go:golang-go c++:g++ \
         javac:default-jdk-headless pkill:procps mkfs.ext4:e2fsprogs socat:socat strace:strace unshare:util-linux \
-        dh:debhelper; do
+        dh:debhelper mmdebstrap:mmdebstrap; do
         command -v "${each%:*}" >/dev/null || missing+=("${each#*:}")
     done
     # Maven takes its plugins and libraries from these, and downloads nothing.
@@ -18,7 +18,6 @@ install_packages() {
     has_python || missing+=(python3-venv)
     compgen -G '/usr/lib*/faketime' >/dev/null || compgen -G '/usr/lib/*/faketime' >/dev/null || missing+=(libfaketime)
     if has_docker; then
-        command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
         docker compose version >/dev/null 2>&1 || command -v docker-compose >/dev/null || missing+=(docker-compose)
     fi
     [ "${#missing[@]}" -gt 0 ] || return 0

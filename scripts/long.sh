@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -104,6 +104,18 @@ portable() {
     python_step 20m "install the cross compiler" "${cross[@]}" install
     python_step 5m "portable: the error on Windows" "${cross[@]}" windows
     python_step 20m "portable: link for Apple silicon" "${cross[@]}" macos
+}
+
+# The README's two commands, on a second system.
+debian() {
+    local system=(scripts/debian.sh "$target/long/debian")
+    is_root || { not_here "debian: all" "needs root" && return; }
+    step 15m "install Debian 13" "${system[@]}" make
+    step 20m "debian: cargo run -- demo" "${system[@]}" run cargo run -- demo
+    step 40m "compile the tests in Debian 13" "${system[@]}" run cargo test --workspace --no-run
+    step 20m "debian: cargo test --workspace" "${system[@]}" run cargo test --workspace
+    # After a failure, the system stays for a look inside.
+    rm -rf --one-file-system "$target/long/debian"
 }
 
 # GMS with other programs. The steps run one at a time, because each needs the whole machine.
