@@ -154,10 +154,11 @@ fn a_crowd_is_measured_beside_a_fan_out() {
 
 #[test]
 fn the_default_gms_is_built_or_named() {
-    // Unlike a symbolic link, a hard link moves the folder in which the program looks for `gms`.
-    let dir = tempfile::tempdir_in(std::path::Path::new(PROGRAM).with_file_name("")).unwrap();
+    // Unlike a symbolic link, a copy moves the folder in which the program looks for `gms`.
+    let dir = tempfile::tempdir().unwrap();
     let bench = dir.path().join("gms-bench");
-    std::fs::hard_link(PROGRAM, &bench).unwrap();
+    // If we wrote the file, another thread's fork could keep it open, and the kernel would refuse to run it.
+    assert!(Command::new("cp").arg(PROGRAM).arg(&bench).status().unwrap().success());
     let complaint = |line: &str| {
         let run = Command::new(&bench).args(line.split(' ')).env("CARGO", "false").output().unwrap();
         assert_eq!(run.status.code(), Some(1), "{line}: {run:?}");
