@@ -346,7 +346,7 @@ impl Engine {
         }
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
         let mut first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
-        first.node.resume_discovery(&self.node);
+        first.node.resume_discovery(&self.node, &self.timing);
         first.node.is_followed = self.node.is_followed;
         first.node.roster = std::mem::take(&mut self.node.roster);
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));

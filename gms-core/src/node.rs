@@ -178,9 +178,11 @@ impl Node {
         }
     }
 
-    /// Takes over what the `previous` node knew of other clusters. Call it before the first input.
-    pub(crate) fn resume_discovery(&mut self, previous: &Self) {
+    /// Takes over what the `previous` node knew of other clusters, and the pace of the last cluster's
+    /// `timing`. Call it before the first input.
+    pub(crate) fn resume_discovery(&mut self, previous: &Self, timing: &Timing) {
         let Phase::Joining(joining) = &mut self.phase else { return };
+        joining.poll_within(timing.member_timeout);
         joining.joiner.seeds.resume_callers(previous.last_callers.clone());
         if let Some(guest) = &previous.last_guest {
             joining.joiner.seeds.resume_guest(self.now, guest.clone(), previous.seeds());

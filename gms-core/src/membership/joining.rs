@@ -31,7 +31,8 @@ use super::past::Past;
 use super::seed_table::{Channel, SeedTable, time_of};
 use super::{recovery, shedding, stored_seeds};
 
-/// The bounds of the back-off between polls. A process that is a seed backs off to T/20 instead.
+/// The bounds of the back-off between polls. A process that is a seed backs off to T/20 instead,
+/// and any other to T at most.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The delay before the application is notified of what the process is waiting for.
@@ -68,6 +69,8 @@ pub(crate) struct Joining {
     last_response_at: Option<Timestamp>,
     /// The least time between two requests; zero unless the seeds answer slowly.
     back_off: Duration,
+    /// The longest time between two polls of a process that is no seed.
+    poll_interval_max: Duration,
     sent: SentFrames,
     rejection: Option<JoinRefusal>,
     /// The last `Waiting` event, kept to suppress duplicates.
@@ -103,6 +106,7 @@ impl Joining {
             seeds.has_stored_list = me.stores_seeds() && list.is_decided();
         }
         seeds.restart_polling(now);
+        let poll_interval_max = POLL_INTERVAL_MAX.min(timing.member_timeout);
         let joiner = Joiner {
             me: me.clone(),
             cluster_name: config.cluster_name.clone(),
@@ -125,6 +129,7 @@ impl Joining {
             request: None,
             last_response_at: None,
             back_off: Duration::ZERO,
+            poll_interval_max,
             sent: SentFrames::default(),
             rejection: None,
             last_notified: None,
@@ -133,6 +138,13 @@ impl Joining {
             outcome: None,
             is_over: false,
         }
+    }
+
+    /// Polls at least once per `member_timeout` of the last cluster, which this process may only
+    /// have adopted. Otherwise it would return late from an outage that interrupts its join.
+    //= docs/protocol.md#vw-9
+    pub(crate) fn poll_within(&mut self, member_timeout: Duration) {
+        self.poll_interval_max = self.poll_interval_max.min(member_timeout);
     }
 
     /// Takes the outcome, if there is one.
@@ -441,7 +453,7 @@ impl Joining {
         let longest = if self.joiner.me.seat.is_some() {
             self.joiner.timing.request_interval()
         } else {
-            POLL_INTERVAL_MAX
+            self.poll_interval_max
         };
         let wait = POLL_INTERVAL_MIN.saturating_mul(1 << self.joiner.seeds.rounds().min(8)).min(longest);
         let wait = wait.max(self.back_off);

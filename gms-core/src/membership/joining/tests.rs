@@ -549,6 +549,33 @@ fn a_free_process_installs_first_views_only() {
     assert!(test.joining.accepts(at(START), &view), "it asked to be let in");
 }
 
+/// The longest time between two polls of a joiner that nobody answers.
+fn longest_poll_gap(mut test: Fixture) -> Duration {
+    let mut now = at(START);
+    let gaps = (0..20).map(|_| {
+        test.joining.handle_timeout(now, &mut test.out);
+        let next = test.joining.joiner.seeds.next_round_at();
+        next.since(std::mem::replace(&mut now, next))
+    });
+    gaps.max().unwrap()
+}
+
+#[test]
+//= docs/protocol.md#vw-9
+fn a_joiner_polls_once_per_short_member_timeout() {
+    let short = Duration::from_millis(400);
+    let mut configured = config();
+    configured.timing.member_timeout = Some(short);
+    let mut adopted = Fixture::with(&config(), 9);
+    adopted.joining.poll_within(short);
+    for (test, most) in
+        [(Fixture::with(&config(), 9), 1_000), (Fixture::with(&configured, 9), 400), (adopted, 400)]
+    {
+        let gap = longest_poll_gap(test).as_millis();
+        assert!((most..=most * 5 / 4).contains(&gap), "{gap} ms instead of about {most} ms");
+    }
+}
+
 #[test]
 //= docs/protocol.md#lv-9
 fn slow_answers_make_a_joiner_back_off() {
