@@ -23,7 +23,8 @@ use super::{Arrival, Item, World};
 /// How long a kernel takes to tear a killed process down: the median measured for an idle TCP
 /// connection on Linux 6.18.
 const TEARDOWN: Duration = Duration::from_micros(2_900);
-/// How long a connection is tried: three unanswered ARP requests, one second each.
+/// How long a connection is tried: three unanswered ARP requests, one second each. The transports
+/// wait as long for the response to a handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One watch connection.
@@ -124,10 +125,12 @@ impl World {
                 self.watches.open.entry((process, watch)).and_modify(|open| open.target = Some(target));
                 if mode == StreamMode::Work && self.net.stream_mode(host, own, 0) == StreamMode::Work {
                     self.arrive(target, Arrival::Handshake { from: process, watch });
+                } else {
+                    self.time_out_handshake(process, watch);
                 }
                 return;
             }
-            None if state.squatter.is_some() => return,
+            None if state.squatter.is_some() => return self.time_out_handshake(process, watch),
             None if state.proxy.is_some() => WatchEnd::Broken,
             None => WatchEnd::Refused,
         };
@@ -139,12 +142,20 @@ impl World {
     pub(super) fn answer_handshake(&mut self, target: usize, watcher: usize, watch: WatchId) {
         let target = &self.processes[target];
         let Some(open) = self.watches.open.get_mut(&(watcher, watch)) else { return };
-        if open.expected == Some(target.member.id)
-            && self.net.passes(target.host, self.processes[watcher].host)
-        {
+        if !self.net.passes(target.host, self.processes[watcher].host) {
+            self.time_out_handshake(watcher, watch);
+        } else if open.expected == Some(target.member.id) {
             let proxy = self.net.host(target.host).and_then(|host| host.proxy);
             let looks_direct = proxy.is_none_or(|proxy| proxy.is_transparent);
             open.handshake = if looks_direct { Ok(()) } else { Err(NoProof::NotDirect) };
+        }
+    }
+
+    /// A transport gives up a connection whose handshake gets no response, and its member opens
+    /// another. A watch without a handshake waits for nothing.
+    fn time_out_handshake(&mut self, process: usize, watch: WatchId) {
+        if self.watches.open.get(&(process, watch)).is_some_and(|open| open.expected.is_some()) {
+            self.report_watch(self.now + CONNECT_TIMEOUT, process, watch, WatchEnd::Failed.into());
         }
     }
 

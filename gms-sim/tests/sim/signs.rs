@@ -103,6 +103,22 @@ fn only_a_direct_watch_passes_roles_at_once() {
     }
 }
 
+#[test]
+//= docs/protocol.md#fd-34
+fn a_watch_that_opened_while_streams_hung_gives_proof_again() {
+    let all_owned = |world: &World| {
+        (0..6).all(|shard| world.up().any(|process| process.node().turn(&format!("s/{shard}")).is_some()))
+    };
+    let faults = vec![
+        at(3, Fault::Streams { host: 2, mode: StreamMode::Hang }),
+        at(3, Fault::Forget { host: 2 }),
+        at(5, Fault::Heal),
+    ];
+    let mut world = run(Scenario { shards: 6, ..scenario(3, 10, faults) }).world;
+    world.inflict(Fault::Crash { host: 2 });
+    assert!(world.run_until(world.now() + AT_ONCE, all_owned), "{:?}", world.violation());
+}
+
 /// A cluster on QUIC, behind firewalls that block TCP. Only an ICMP error for the next datagram
 /// reveals a crash.
 fn by_datagrams(members: usize, seconds: u64, mut faults: Vec<Step>) -> Scenario {
