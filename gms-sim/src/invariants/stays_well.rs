@@ -2,8 +2,8 @@
 //!
 //! No member may lose its lease or its contact with the majority, or be removed, and the leader
 //! must not change. The *view*, the agreed list of members and role owners, may change only to
-//! admit a member, to end its backoff or to pass on a role. This catches flapping, which a check for eventual recovery
-//! would miss. T is the member timeout.
+//! admit a member, to end its backoff, to mark its `--join` as outdated or to pass on a role. This
+//! catches flapping, which a check for eventual recovery would miss. T is the member timeout.
 
 use std::time::Duration;
 
@@ -53,6 +53,20 @@ impl StaysWell {
         self.views.base_of(view).is_some_and(|base| damped(view) < damped(base))
     }
 
+    /// Whether a view marks a guest as outdated, which happens 12 T after its `--join` has stopped
+    /// leading to the cluster (st-21). Only a fault can take that mark away again.
+    fn outdates_guest(&self, look: Look<'_>, view: &View) -> bool {
+        let Some(base) = self.views.base_of(view) else { return false };
+        let current = view.seeds().tag();
+        view.records().filter(|it| it.started_with != current).any(|record| {
+            let was_current = base.records().any(|it| it.id == record.id && it.started_with == current);
+            let setup = look.process_of(&record.id).map(|index| look.processes[index].engine.setup());
+            let is_guest =
+                setup.is_some_and(|it| !it.stores_seeds && it.config.seeds.tag() == record.started_with);
+            was_current && is_guest
+        })
+    }
+
     fn is_settled(&self, look: Look<'_>) -> Result<(), Exemption> {
         let (quiet, settles) = (quiet_since(look)?, look.scenario.member_timeout * SETTLES);
         Exemption::Settling.when(self.well_since.is_none_or(|well| look.now < quiet.max(well) + settles))
@@ -93,7 +107,9 @@ impl Observer for StaysWell {
             // Each request of a client may need a new view, so only departures count.
             Event::ViewInstalled(change) if !look.truth.clients.is_empty() => !keeps_all(change),
             Event::ViewInstalled(change) => {
-                let ends_wait = self.ends_restore(&change.view) || self.ends_damping(&change.view);
+                let view = &change.view;
+                let ends_wait =
+                    self.ends_restore(view) || self.ends_damping(view) || self.outdates_guest(look, view);
                 !(only_lets_in(change) || keeps_all(change) && ends_wait)
             }
             Event::Isolated(_)

@@ -92,6 +92,17 @@ fn rare_moments_of_outages_stay_fixed() {
     in_parallel(&days, assert_holds);
 }
 
+/// Each of these days meets a timer that runs for long: a guest's, a joiner's and a handshake's.
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+//= docs/protocol.md#st-21
+//= docs/protocol.md#vw-9
+fn rare_moments_of_long_timers_stay_fixed() {
+    let names = ["mixed-270104034", "mixed-270104249", "mixed-270104270"];
+    let days = names.map(|name| (name.to_owned(), load(format!("regressions/days/{name}.toml")).0));
+    in_parallel(&days, assert_holds);
+}
+
 /// In these days, a lucky run of responses cleared a gray host, or a deaf host stayed in by its own polls.
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
