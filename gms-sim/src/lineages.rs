@@ -3,8 +3,10 @@
 //! A *lineage* is a cluster that a replica has founded, and each cluster that resumes its list of
 //! voters after restarts. Within a lineage, all promises hold: it has one owner for each role, and
 //! one history of each job. In a run that allows no second cluster, all clusters are one lineage.
+//!
+//! Where hosts have their own `--join`, a lineage is the clusters that have the same hosts as voters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gms_core::member::ClusterId;
@@ -12,6 +14,8 @@ use gms_core::seeds::{SeedList, SeedName};
 use gms_core::{Token, View};
 
 use crate::network::Host;
+use crate::process::{Process, by_address};
+use crate::scenario::Scenario;
 
 /// Lineages are numbered in the order of their foundings.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -31,27 +35,57 @@ pub(crate) struct Grant {
 #[derive(Debug, Default)]
 pub(crate) struct Lineages {
     may_split: bool,
+    has_own_joins: bool,
     founded: usize,
     clusters: BTreeMap<ClusterId, Lineage>,
     /// The voters and the lineage of each replica's last view, by its seat.
     last_seen: BTreeMap<SeedName, (SeedList, Lineage)>,
+    /// The lineage of each list of fixed voters, and whether the neighbour has that list.
+    lists: BTreeMap<(Vec<SeedName>, bool), Lineage>,
+    /// The clusters that a neighbour has founded.
+    neighbours: BTreeSet<ClusterId>,
     pub(crate) grants: Vec<Grant>,
 }
 
 impl Lineages {
-    pub(crate) fn new(may_split: bool) -> Self {
-        Self { may_split, ..Self::default() }
+    pub(crate) fn new(scenario: &Scenario) -> Self {
+        let has_own_joins = scenario.has_own_joins();
+        Self { may_split: scenario.may_split() || has_own_joins, has_own_joins, ..Self::default() }
     }
 
     pub(crate) const fn are_several(&self) -> bool {
         self.founded > 1
     }
 
-    /// Notes a view that the replica with this seat has installed.
-    pub(crate) fn note_view(&mut self, seat: Option<&SeedName>, view: &View) {
-        if !self.may_split {
-            return;
+    /// Whether the cluster is the neighbour's.
+    pub(crate) fn is_neighbour(&self, view: &View) -> bool {
+        self.neighbours.contains(&view.cluster())
+    }
+
+    /// Notes a view that `process` has installed.
+    pub(crate) fn note_view(&mut self, process: &Process, view: &View) {
+        if self.has_own_joins {
+            self.note_fixed_voters(process, view);
+        } else if self.may_split {
+            self.note_replicas(process.replica().map(|it| &it.seat), view);
         }
+    }
+
+    fn note_fixed_voters(&mut self, process: &Process, view: &View) {
+        if process.is_neighbour && !self.clusters.contains_key(&view.cluster()) {
+            self.neighbours.insert(view.cluster());
+        }
+        let list = (by_address(view.seeds()).names().to_vec(), self.is_neighbour(view));
+        let lineage = *self.clusters.entry(view.cluster()).or_insert_with(|| {
+            self.lists.get(&list).copied().unwrap_or_else(|| {
+                self.founded += 1;
+                Lineage(self.founded - 1)
+            })
+        });
+        self.lists.insert(list, lineage);
+    }
+
+    fn note_replicas(&mut self, seat: Option<&SeedName>, view: &View) {
         let lineage = *self.clusters.entry(view.cluster()).or_insert_with(|| {
             let mut earlier = view.seeds().names().iter().filter_map(|seat| self.last_seen.get(seat));
             if let Some((_, resumed)) = earlier.find(|(list, _)| list.has_names_of(view.seeds())) {

@@ -108,6 +108,8 @@ pub struct Process {
     deceived: Option<Nap>,
     /// The list whose host names it has last looked up.
     pub(crate) resolved_for: Option<SeedList>,
+    /// Whether the operator means it for the neighbouring cluster.
+    pub(crate) is_neighbour: bool,
 }
 
 /// The name of `host` in the list of seeds, the voting members.
@@ -125,6 +127,11 @@ pub(crate) fn seed_host(name: &SeedName) -> Host {
     let by_address = name.address().and_then(host_of).map(|(host, _)| host);
     let by_name = || name.host_and_port().0.strip_prefix('h')?.parse().ok();
     by_address.or_else(by_name).expect("simulated seeds are hosts")
+}
+
+/// The same list, spelled with IP addresses.
+pub(crate) fn by_address(list: &SeedList) -> SeedList {
+    seed_list(list.names().iter().map(seed_host))
 }
 
 /// The seed list that names these hosts.
@@ -164,7 +171,8 @@ impl Process {
             self.engine.rejoin(self.clock.local(now), id, seed).expect("it has started with this setup");
         let wanted_since = if now == self.ended_at { self.wanted_since } else { now };
         let list = std::mem::take(&mut self.list);
-        Self { born_at: self.born_at, wanted_since, list, ..Self::new(now, engine, self.clock) }
+        let next = Self::new(now, engine, self.clock);
+        Self { born_at: self.born_at, wanted_since, list, is_neighbour: self.is_neighbour, ..next }
     }
 
     fn new(now: Timestamp, engine: Engine, clock: Clock) -> Self {
@@ -192,6 +200,7 @@ impl Process {
             ended_at: Timestamp::ZERO,
             deceived: None,
             resolved_for: None,
+            is_neighbour: false,
         }
     }
 
@@ -248,6 +257,11 @@ impl Process {
     /// Where it runs.
     pub const fn host(&self) -> Host {
         self.host
+    }
+
+    /// Its `--join`, spelled with IP addresses.
+    pub(crate) fn join(&self) -> SeedList {
+        by_address(&self.engine.setup().config.seeds)
     }
 
     /// Whether a cluster with these seeds lets it in.

@@ -153,7 +153,7 @@ impl Truth {
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             replicas: None,
-            lineages: Lineages::new(scenario.may_split()),
+            lineages: Lineages::new(scenario),
             conditions: Conditions::default(),
             refusals: Refusals::default(),
             disks: Disks::default(),

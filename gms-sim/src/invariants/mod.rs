@@ -20,7 +20,7 @@
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow`, `early_warning` |
 //! | rules of the views | `leavers_leave_last` |
 //! | recovery | `progress`, `stays_well` |
-//! | half-right settings | `settings` |
+//! | half-right settings | `settings`, `neighbours` |
 //! | other rules | `upgrades`, `last_word`, `bounded` |
 
 /// Implements [`Observer::name`], and [`Observer::tally`] for an invariant that counts in its field
@@ -56,6 +56,7 @@ mod leases_end;
 mod leavers_leave_last;
 mod losses;
 mod majority_decides;
+mod neighbours;
 mod no_ghosts;
 mod one_check_at_a_time;
 mod one_cluster_acts;
@@ -89,6 +90,7 @@ use losses::{Losses, Promise};
 
 pub(crate) use jobs::stalled_job;
 pub(crate) use losses::{at_once, few_trips};
+pub(crate) use neighbours::are_set_up_apart;
 pub(crate) use owners::{ownerless, uneven};
 pub use progress::{PROGRESS, unsettled};
 pub(crate) use progress::{apart, lacks_majority};
@@ -150,6 +152,7 @@ pub(crate) fn with_own_joins() -> Vec<Box<dyn Observer>> {
     vec![
         Box::<settings::GivesWay>::default(),
         Box::<settings::JoinersGetIn>::default(),
+        Box::<neighbours::StayApart>::default(),
         Box::<one_view_per_number::OneViewPerNumber>::default(),
         Box::<views_go_on::ViewsGoOn>::default(),
         Box::<majority_decides::MajorityDecides>::default(),
@@ -157,6 +160,7 @@ pub(crate) fn with_own_joins() -> Vec<Box<dyn Observer>> {
         Box::<no_ghosts::NoGhosts>::default(),
         Box::<fences_are_honest::FencesAreHonest>::default(),
         Box::<one_cluster_acts::OneClusterActs>::default(),
+        Box::<EachLineage<roles::OneOwner>>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),
         Box::<bounded::Bounded>::default(),

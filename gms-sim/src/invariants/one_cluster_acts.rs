@@ -6,20 +6,25 @@
 //! new cluster must wait until their leases have expired (st-7 in `docs/protocol.md`).
 //!
 //! An overlap is excused only by a stopped clock, a forgotten member timeout, or processes that
-//! were started with seed lists that differ in more than one entry.
+//! were started with seed lists that differ in more than one entry. If hosts have their own `--join`,
+//! that is not enough: the voters of the two clusters must still disagree about their list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gms_core::View;
 use gms_core::member::ClusterId;
 use gms_core::seeds::SeedList;
 
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
+use crate::process::by_address;
 
-/// Remembers each cluster's seed list, and its processes with a lease.
+/// Remembers each cluster's processes with a lease.
 #[derive(Debug, Default)]
 pub(crate) struct OneClusterActs {
-    clusters: BTreeMap<ClusterId, (SeedList, BTreeSet<usize>)>,
+    clusters: BTreeMap<ClusterId, BTreeSet<usize>>,
+    /// Each pair of clusters counts once for each reason, however long they overlap.
+    pardoned: BTreeSet<(BTreeSet<ClusterId>, Exemption)>,
     tally: Tally,
 }
 
@@ -29,39 +34,71 @@ impl Observer for OneClusterActs {
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
         let process = &look.processes[by];
         let Some(view) = process.view().filter(|_| process.claims_lease(look.now)) else { return Ok(()) };
-        let (_, members) =
-            self.clusters.entry(view.cluster()).or_insert_with(|| (view.seeds().clone(), BTreeSet::new()));
-        members.insert(by);
+        self.clusters.entry(view.cluster()).or_default().insert(by);
         self.tally.check();
         if self.clusters.len() == 1 {
             return Ok(());
         }
-        for (cluster, (others_seeds, members)) in &mut self.clusters {
+        let is_neighbour = |view: &View| look.truth.lineages.is_neighbour(view);
+        for (cluster, members) in &mut self.clusters {
             members.retain(|member| look.processes[*member].claims_lease(look.now));
             for other in members.iter().filter(|_| *cluster != view.cluster()) {
-                let clocks = process.knows_the_time().and_then(|()| look.processes[*other].knows_the_time());
-                if let Err(reason) = are_related(look, view.seeds(), others_seeds).and(clocks) {
-                    self.tally.exempt(reason);
+                let other = &look.processes[*other];
+                let Some(its_view) = other.view().filter(|it| is_neighbour(it) == is_neighbour(view)) else {
+                    continue;
+                };
+                let clocks = process.knows_the_time().and_then(|()| other.knows_the_time());
+                if let Err(reason) = exclude_each_other(look, [view, its_view]).and(clocks) {
+                    if self.pardoned.insert(([*cluster, view.cluster()].into(), reason)) {
+                        self.tally.exempt(reason);
+                    }
                     continue;
                 }
-                let (me, other) = (&process.member().name, &look.processes[*other].member().name);
+                let (me, other) = (&process.member().name, &other.member().name);
                 return Err(look.truth.conditions.explain(format!(
                     "{me} has a lease of cluster {:?} and {other} of {cluster:?}",
                     view.cluster()
                 )));
             }
         }
-        self.clusters.retain(|_, (_, members)| !members.is_empty());
+        self.clusters.retain(|_, members| !members.is_empty());
         Ok(())
     }
+}
+
+/// Exempts two clusters that may act at the same time.
+fn exclude_each_other(look: Look<'_>, views: [&View; 2]) -> Result<(), Exemption> {
+    are_related(look, views[0].seeds(), views[1].seeds())?;
+    if look.scenario.has_own_joins() { voters_agree(look, views) } else { Ok(()) }
 }
 
 /// Exempts two clusters if they were started with very different seed lists, or the newer one
 /// forgot the member timeout. Lists that an operator changed or recovered are no excuse.
 pub(super) fn are_related(look: Look<'_>, a: &SeedList, b: &SeedList) -> Result<(), Exemption> {
     look.truth.timing_was_kept(look.now)?;
-    let has_own_lists = !look.scenario.lists.is_empty() || look.scenario.has_own_joins();
-    Exemption::DistantLists.when(has_own_lists && !a.is_near(b))
+    Exemption::DistantLists.when(!look.scenario.lists.is_empty() && !a.is_near(b))
+}
+
+/// Exempts two clusters with distant lists, unless all their voters go by one `--join` of three or more.
+fn voters_agree(look: Look<'_>, views: [&View; 2]) -> Result<(), Exemption> {
+    let lists = views.map(|view| by_address(view.seeds()));
+    if lists[0].is_near(&lists[1]) {
+        return Ok(());
+    }
+    let mut joins = Vec::new();
+    let mut is_overruled = false;
+    for (view, list) in views.iter().zip(&lists) {
+        for index in view.holders().flatten().filter_map(|voter| look.process_of(&voter.id)) {
+            let voter = &look.processes[index];
+            is_overruled |= voter.engine.setup().stores_seeds && !voter.join().is_near(list);
+            joins.push(voter.join());
+        }
+    }
+    if joins.iter().all(|join| join.len() >= 3 && *join == joins[0]) {
+        return Exemption::StoredList.when(is_overruled);
+    }
+    let is_stray = |list: &SeedList| list.len() < 3 && !list.has_names_of(&look.truth.seeds);
+    Err(if lists.iter().any(is_stray) { Exemption::ShortJoin } else { Exemption::HalfRollout })
 }
 
 #[cfg(test)]
@@ -75,7 +112,7 @@ mod tests {
         let mut observer = OneClusterActs::default();
         assert_eq!(observer.handled(world.look(), 0, 0), Ok(()));
         let (cluster, acting) = observer.clusters.pop_first().unwrap();
-        assert_eq!(acting.1, BTreeSet::from([0]));
+        assert_eq!(acting, BTreeSet::from([0]));
         observer.clusters.insert(ClusterId::from_bytes([7; 16]), acting);
         let error = observer.handled(world.look(), 1, 0).unwrap_err();
         assert!(error.starts_with(&format!("m1 has a lease of cluster {cluster:?} and m0 of")), "{error}");

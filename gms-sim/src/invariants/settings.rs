@@ -67,6 +67,9 @@ impl Observer for GivesWay {
         for founder in founders {
             for (index, member) in look.processes.iter().enumerate() {
                 let Some(other) = member.view().filter(|it| it.cluster() != view.cluster()) else { continue };
+                if look.truth.lineages.is_neighbour(other) != founder.is_neighbour {
+                    continue;
+                }
                 let was_there = self.joined_at.get(&index).is_some_and(|at| *at <= founded_at);
                 if !was_there || !member.may_act(look.now) || !self.knows(look, index, other, founder.host) {
                     continue;

@@ -1,9 +1,14 @@
 //! Generates random days on which an operator rolls a half-right `--join` out to a running cluster.
 //!
 //! Each host restarts with one of the [`Spelling`]s that people type, in any order and at any pace.
-//! Hosts have a state directory or not, and a few start while they are cut off. `run/settings.rs`
-//! judges the outcome. T is the member timeout.
+//! Hosts have a state directory or not, and a few start while they are cut off. A wrong setting often
+//! does its harm later, so it stays in place while several hosts restart, mostly behind a cut. On some
+//! days, a [neighbouring cluster](neighbours) takes over a host. `run/settings.rs` judges the outcome.
+//! T is the member timeout.
 
+mod neighbours;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -32,6 +37,8 @@ enum Spelling {
     OwnAddress,
     VoterAndRetired,
     VotersAndTypo,
+    /// Three or five running hosts, which the operator wants as the voters.
+    NewVoters,
 }
 
 /// The hosts that a rollout's settings name. All hosts get the same ones, as from a shared file.
@@ -40,6 +47,7 @@ struct Contacts {
     workers: [Host; 2],
     /// A former member that is off.
     retired: Host,
+    new_voters: Vec<Host>,
 }
 
 /// Generates the day for a random seed.
@@ -60,25 +68,37 @@ pub(super) fn settings(seed: u64) -> Scenario {
         scenario.network.loss = MILD_LOSS * rng.f64();
     }
     let mut site = Site { scenario: &mut scenario, rng };
-    add_directories(&mut site);
     site.push(Duration::ZERO, Fault::Leave { host: site.scenario.members - 1 });
-    let mut end = roll_out(&mut site, t);
-    if site.rng.u32(..3) == 0 {
-        end = roll_out(&mut site, end + t * 3);
+    let share = add_directories(&mut site);
+    let has_neighbour = site.rng.u32(..3) == 0;
+    let mut end = t;
+    if !has_neighbour || site.rng.u32(..4) == 0 {
+        end = roll_out(&mut site, end);
+        if site.rng.u32(..3) == 0 {
+            end = roll_out(&mut site, end + t * 3);
+        }
+    }
+    if has_neighbour {
+        let can_move_voters = share == 1.0 && end == t;
+        end = neighbours::move_in(&mut site, end + t, can_move_voters);
+    }
+    for _ in 0..site.rng.u32(1..=2) {
+        end = restart_a_majority(&mut site, end + t * 3);
     }
     scenario.run_for = end;
     scenario.faults.sort_by_key(|step| step.at);
     scenario
 }
 
-/// On half of the days no host has a state directory. On the others, all or some have one.
-fn add_directories(site: &mut Site<'_>) {
+/// On half of the days no host has a state directory. On the others, all or some have one. Returns the share.
+fn add_directories(site: &mut Site<'_>) -> f64 {
     let share = [0.0, 0.0, 0.5, 1.0][site.rng.usize(..4)];
     for host in 0..site.scenario.members {
         if site.rng.f64() < share {
             site.push(Duration::ZERO, Fault::StateDir { host, sync: Duration::from_millis(5) });
         }
     }
+    share
 }
 
 /// Restarts some or all hosts with new settings, from `at` on. Returns when the last one is back.
@@ -87,11 +107,15 @@ fn roll_out(site: &mut Site<'_>, mut at: Duration) -> Duration {
     let retired = site.scenario.members - 1;
     let mut workers = Vec::from_iter(voters..retired);
     site.rng.shuffle(&mut workers);
-    let contacts = Contacts { voter: site.rng.usize(..voters), workers: [workers[0], workers[1]], retired };
+    let mut new_voters = Vec::from_iter(0..retired);
+    site.rng.shuffle(&mut new_voters);
+    new_voters.truncate(if site.rng.bool() { 3 } else { 5 });
+    let voter = site.rng.usize(..voters);
+    let contacts = Contacts { voter, workers: [workers[0], workers[1]], retired, new_voters };
     let mut hosts = if site.rng.u32(..4) == 0 { workers } else { Vec::from_iter(0..retired) };
     site.rng.shuffle(&mut hosts);
 
-    let common = draw_spelling(&mut site.rng);
+    let common = if site.rng.u32(..3) == 0 { Spelling::NewVoters } else { draw_spelling(&mut site.rng) };
     let is_uniform = site.rng.u32(..3) > 0;
     let waits_until_ready = site.rng.u32(..3) > 0;
     let mut end = at;
@@ -108,6 +132,32 @@ fn roll_out(site: &mut Site<'_>, mut at: Duration) -> Duration {
             at + site.up_to(1) / 2
         };
     }
+    end
+}
+
+/// Restarts most hosts of some `--join` together, with the settings that they have. Returns when all is quiet again.
+fn restart_a_majority(site: &mut Site<'_>, at: Duration) -> Duration {
+    let mut lists = BTreeMap::from([(None, Vec::from_iter(0..site.scenario.seeds))]);
+    for step in &site.scenario.faults {
+        if let Fault::Join { host, list, .. } = &step.fault {
+            lists.insert(Some(*host), list.clone());
+        }
+    }
+    let mut hosts = site.rng.choice(lists.into_values()).expect("the first list is there");
+    let majority = hosts.len() / 2 + 1;
+    hosts.retain(|host| ![TYPO, site.scenario.members - 1].contains(host));
+    site.rng.shuffle(&mut hosts);
+    hosts.truncate(majority + site.rng.usize(..2));
+    if !hosts.is_empty() && site.rng.u32(..3) > 0 {
+        site.push(at, Fault::Partition { groups: vec![Vec::new(), hosts.clone()] });
+    }
+    for host in hosts {
+        let start_at = at + site.up_to(1);
+        site.push(at, Fault::Crash { host });
+        site.push(start_at, Fault::Start { host });
+    }
+    let end = at + site.scenario.member_timeout * 2 + site.up_to(4);
+    site.push(end, Fault::Heal);
     end
 }
 
@@ -128,6 +178,7 @@ fn list_of(spelling: Spelling, host: Host, voters: usize, contacts: &Contacts) -
         Spelling::OwnAddress => vec![host],
         Spelling::VoterAndRetired => vec![contacts.voter, contacts.retired],
         Spelling::VotersAndTypo => (1..voters).chain([TYPO]).collect(),
+        Spelling::NewVoters => contacts.new_voters.clone(),
     }
 }
 

@@ -1,14 +1,17 @@
 //! Judges the end of a run in which hosts have their own `--join`.
 //!
 //! A host that starts while it is cut off may still found a second cluster. So the network heals, and
-//! where one cluster lists a host of another, status must fail on both. The operator then gives every
-//! host the right list, and all must form one healthy cluster with the intended voters.
+//! where one cluster lists a host of another, status must fail on both. Neighbouring clusters that
+//! nothing ties together must not report each other. The operator then gives every host the right list,
+//! and all must form one healthy cluster with the intended voters, in which the role has an owner.
 
 use std::time::Duration;
 
+use gms_core::event::Warning;
+
 use crate::coverage::RECOVERY;
-use crate::invariants::{PROGRESS, names_host, unsettled};
-use crate::network::Host;
+use crate::invariants::{PROGRESS, are_set_up_apart, names_host, ownerless, unsettled};
+use crate::network::{Host, host_of};
 use crate::process::Process;
 use crate::scenario::Fault;
 use crate::world::World;
@@ -17,6 +20,7 @@ use super::Run;
 use super::recovery::SETTLES;
 
 const BOTH_FAIL: &str = "status fails on two clusters that know of each other";
+const NO_FALSE_ALARM: &str = "clusters that were set up apart don't report each other";
 
 /// Returns how long all took to come together.
 pub(super) fn judge(run: &mut Run<'_>) -> Option<Duration> {
@@ -27,9 +31,16 @@ pub(super) fn judge(run: &mut Run<'_>) -> Option<Duration> {
         run.judge(BOTH_FAIL, is_silent.then(|| format!("m{host} says healthy beside a second cluster")))?;
     }
 
+    if run.world.up().any(|it| it.is_neighbour) && are_set_up_apart(run.world.look()) {
+        run.judge(NO_FALSE_ALARM, alarm_about_neighbour(run.world))?;
+    }
+
     let began = run.world.now();
     run.world.correct_joins();
-    run.demand(PROGRESS, began, |world| unsettled(world.look()).or_else(|| wrong_status(world)))?;
+    run.demand(PROGRESS, began, |world| {
+        let look = world.look();
+        unsettled(look).or_else(|| wrong_status(world)).or_else(|| ownerless(look, began).pop())
+    })?;
     run.world.count(RECOVERY);
     Some(run.world.now().since(began))
 }
@@ -48,6 +59,20 @@ fn hosts_beside_rivals(world: &World) -> Vec<Host> {
         }
     }
     acting().filter(|it| clusters.contains(&cluster(it))).map(Process::host).collect()
+}
+
+/// Describes a member that takes the other side for a second cluster.
+fn alarm_about_neighbour(world: &World) -> Option<String> {
+    for process in world.up() {
+        for warning in process.engine.warnings(process.clock.local(world.now())) {
+            let Warning::OtherSeeds { address, .. } = warning else { continue };
+            let is_there = |it: &&Process| host_of(address).is_some_and(|(host, _)| host == it.host);
+            if world.up().filter(is_there).any(|it| it.is_neighbour != process.is_neighbour) {
+                return Some(format!("{} says: {warning}", process.member.name));
+            }
+        }
+    }
+    None
 }
 
 fn is_healthy(world: &mut World, host: Host) -> bool {

@@ -75,6 +75,9 @@ impl Scenario {
                 {
                     Some(String::from("a scenario with `join` has fixed voters, and no stopwatch"))
                 }
+                Fault::Neighbour { .. } if !self.has_own_joins() => {
+                    Some(String::from("a neighbour needs its own list: add do = \"join\" for its host"))
+                }
                 Fault::Stopwatch { .. } => self.fault_of_day(),
                 Fault::CrashOn { after, .. } if after > SPAN_MAX => {
                     Some(format!("after is {after:?}: at most 1000h"))
@@ -314,6 +317,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::StopWorker { host }
         | Fault::NameHost { host }
         | Fault::Join { host, .. }
+        | Fault::Neighbour { host, .. }
         | Fault::ShutDown { host }
         | Fault::Bootstrap { host }
         | Fault::FalseBootstrap { host }

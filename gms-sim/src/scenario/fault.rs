@@ -519,4 +519,12 @@ pub enum Fault {
         #[serde(default)]
         names: bool,
     },
+    /// Processes that start on the host from now on are meant for a second cluster, with the same name and key.
+    Neighbour {
+        /// The host to hand over.
+        host: Host,
+        /// Whether they have another member name, as when a new machine gets the address.
+        #[serde(default)]
+        renamed: bool,
+    },
 }

@@ -41,18 +41,20 @@ impl World {
     }
 
     /// The operator restarts each member that has a wrong list, with the right one. As the manual
-    /// says, a stored list that is wrong goes too.
+    /// says, a stored list that is wrong goes too. The neighbour's hosts become workers.
     pub(crate) fn correct_joins(&mut self) {
         let right = self.truth.seeds.clone();
         let mut wrong = Vec::new();
         for host in 0..self.scenario.hosts() {
             self.installation(host).own_join = None;
+            self.installation(host).neighbour = None;
             self.update_join(host);
             let stored = self.installation(host).stored.as_ref();
             let has_wrong_directory = stored.is_some_and(|list| !list.has_names_of(&right));
             let is_right = self.resident(host).is_some_and(|index| {
                 let process = &self.processes[index];
-                process.node().seeds().has_names_of(&right) && process.engine.setup().config.seeds == right
+                let has_right_join = process.engine.setup().config.seeds == right;
+                has_right_join && !process.is_neighbour && process.node().seeds().has_names_of(&right)
             });
             if has_wrong_directory || !is_right {
                 self.apply(Fault::Crash { host });

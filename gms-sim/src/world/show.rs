@@ -61,9 +61,7 @@ impl World {
         self.truth.note(self.now, &self.processes, index, kind);
         let (lineages, process) = (&mut self.truth.lineages, &self.processes[index]);
         match kind {
-            StepKind::Event(Event::ViewInstalled(change)) => {
-                lineages.note_view(process.replica().map(|it| &it.seat), &change.view)
-            }
+            StepKind::Event(Event::ViewInstalled(change)) => lineages.note_view(process, &change.view),
             StepKind::Event(Event::LeaseStarted { token } | Event::RoleAcquired { token, .. }) => {
                 if let Some(view) = process.view() {
                     lineages.note_grant(index, process.host, view, *token);

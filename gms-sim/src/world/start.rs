@@ -48,6 +48,8 @@ pub(super) struct Installation {
     join: Option<SeedList>,
     /// The `--join` that the scenario has given this host. It overrules all others.
     pub(super) own_join: Option<SeedList>,
+    /// The member name of its processes, if the host belongs to the neighbouring cluster.
+    pub(super) neighbour: Option<String>,
 }
 
 impl World {
@@ -89,6 +91,10 @@ impl World {
                 self.installation(host).timing = Some(timing);
             }
             Fault::Join { host, ref list, names } => self.set_join(host, list, names),
+            Fault::Neighbour { host, renamed } => {
+                let prefix = if renamed { 'n' } else { 'm' };
+                self.installation(host).neighbour = Some(format!("{prefix}{host}"));
+            }
             _ => return false,
         }
         true
@@ -243,8 +249,12 @@ impl World {
         setup.needs_handshakes = self.net.handshakes.is_some();
         setup.is_multiplexed = setup.needs_handshakes;
         setup.replica = self.replica_setup(host);
+        let neighbour = self.installations.get(&host).and_then(|it| it.neighbour.clone());
+        let is_neighbour = neighbour.is_some();
+        setup.name = neighbour.or(setup.name);
         change(&mut setup);
-        let process = Process::start(self.now, setup, clock, &mut self.rng);
+        let mut process = Process::start(self.now, setup, clock, &mut self.rng);
+        process.is_neighbour = is_neighbour;
         let index = self.begin(process);
         self.greet_follower(index);
         self.take_roles(index);
