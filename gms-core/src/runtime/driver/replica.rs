@@ -242,9 +242,12 @@ impl Driver {
     /// Keeps the event's view, if readers must not see it yet.
     pub(super) fn withholds(&mut self, event: &Event) -> bool {
         let awaits = self.awaits_former_members();
+        // Several views may arrive in one batch. The roster judges the last, and the first may lack members.
+        let newest = self.engine.node().view().filter(|_| self.shared.members_only);
+        let is_superseded = |view: &View| newest.is_some_and(|newest| newest.token() != view.token());
         let Some(Replica { withheld, .. }) = &mut self.replica else { return false };
         *withheld = match event {
-            Event::Rejoined { view } => awaits.then(|| Arc::clone(view)),
+            Event::Rejoined { view } => (awaits || is_superseded(view)).then(|| Arc::clone(view)),
             Event::ViewInstalled(change) if withheld.is_some() => Some(Arc::clone(&change.view)),
             Event::Excluded { .. } => None,
             _ => return false,
