@@ -153,7 +153,8 @@ async fn shards_are_shared_and_their_count_is_agreed_on() {
         let (place, ()) =
             soon(first_of(turns.iter().map(|(_, turn)| turn.handover_asked()).enumerate())).await;
         turns.remove(place);
-        soon(newcomer.next()).await.expect("it agrees").expect("the member runs");
+        // A turn that is dropped at once could pass to a member whose next turn this test does not take.
+        turns.push(soon(newcomer.next()).await.expect("it agrees").expect("the member runs"));
     }
 }
 
