@@ -14,8 +14,6 @@ use gms_core::seeds::{SeedList, SeedName};
 use gms_core::{Token, View};
 
 use crate::network::Host;
-use crate::process::{Process, by_address};
-use crate::scenario::Scenario;
 
 /// Lineages are numbered in the order of their foundings.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -35,7 +33,6 @@ pub(crate) struct Grant {
 #[derive(Debug, Default)]
 pub(crate) struct Lineages {
     may_split: bool,
-    has_own_joins: bool,
     founded: usize,
     clusters: BTreeMap<ClusterId, Lineage>,
     /// The voters and the lineage of each replica's last view, by its seat.
@@ -44,13 +41,14 @@ pub(crate) struct Lineages {
     lists: BTreeMap<(Vec<SeedName>, bool), Lineage>,
     /// The clusters that a neighbour has founded.
     neighbours: BTreeSet<ClusterId>,
+    /// The names of all members so far, each with whether its cluster was the neighbour's.
+    names: BTreeSet<(String, bool)>,
     pub(crate) grants: Vec<Grant>,
 }
 
 impl Lineages {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
-        let has_own_joins = scenario.has_own_joins();
-        Self { may_split: scenario.may_split() || has_own_joins, has_own_joins, ..Self::default() }
+    pub(crate) fn new(may_split: bool) -> Self {
+        Self { may_split, ..Self::default() }
     }
 
     pub(crate) const fn are_several(&self) -> bool {
@@ -62,20 +60,19 @@ impl Lineages {
         self.neighbours.contains(&view.cluster())
     }
 
-    /// Notes a view that `process` has installed.
-    pub(crate) fn note_view(&mut self, process: &Process, view: &View) {
-        if self.has_own_joins {
-            self.note_fixed_voters(process, view);
-        } else if self.may_split {
-            self.note_replicas(process.replica().map(|it| &it.seat), view);
-        }
+    /// Whether a cluster of the neighbour, or else of the first site, has had a member with this name.
+    pub(crate) fn has_known(&self, name: &str, is_neighbour: bool) -> bool {
+        self.names.contains(&(name.into(), is_neighbour))
     }
 
-    fn note_fixed_voters(&mut self, process: &Process, view: &View) {
-        if process.is_neighbour && !self.clusters.contains_key(&view.cluster()) {
+    /// Notes a view that a host with its own `--join` has installed. `voters` is its list, by address.
+    pub(crate) fn note_fixed_voters(&mut self, by_neighbour: bool, voters: &SeedList, view: &View) {
+        if by_neighbour && !self.clusters.contains_key(&view.cluster()) {
             self.neighbours.insert(view.cluster());
         }
-        let list = (by_address(view.seeds()).names().to_vec(), self.is_neighbour(view));
+        let is_neighbour = self.is_neighbour(view);
+        self.names.extend(view.records().map(|it| (it.name.clone(), is_neighbour)));
+        let list = (voters.names().to_vec(), is_neighbour);
         let lineage = *self.clusters.entry(view.cluster()).or_insert_with(|| {
             self.lists.get(&list).copied().unwrap_or_else(|| {
                 self.founded += 1;
@@ -85,7 +82,11 @@ impl Lineages {
         self.lists.insert(list, lineage);
     }
 
-    fn note_replicas(&mut self, seat: Option<&SeedName>, view: &View) {
+    /// Notes a view that the replica with this seat has installed.
+    pub(crate) fn note_view(&mut self, seat: Option<&SeedName>, view: &View) {
+        if !self.may_split {
+            return;
+        }
         let lineage = *self.clusters.entry(view.cluster()).or_insert_with(|| {
             let mut earlier = view.seeds().names().iter().filter_map(|seat| self.last_seen.get(seat));
             if let Some((_, resumed)) = earlier.find(|(list, _)| list.has_names_of(view.seeds())) {

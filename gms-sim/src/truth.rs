@@ -153,7 +153,7 @@ impl Truth {
             heard: Vec::new(),
             seeds: seed_list(0..scenario.seed_count()),
             replicas: None,
-            lineages: Lineages::new(scenario),
+            lineages: Lineages::new(scenario.may_split() || scenario.has_own_joins()),
             conditions: Conditions::default(),
             refusals: Refusals::default(),
             disks: Disks::default(),

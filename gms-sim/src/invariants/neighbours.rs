@@ -3,7 +3,7 @@
 //! Two clusters may have the same name and key, and a host may move from one to the other. No process
 //! may then join the cluster that it was not meant for, unless a setting leads it there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp, View};
@@ -20,8 +20,6 @@ use super::names_host;
 pub(crate) struct StayApart {
     /// When a view of each side last had each host.
     seen_at: BTreeMap<(bool, Host), Timestamp>,
-    /// The names of each side's members so far.
-    names: BTreeSet<(bool, String)>,
     /// For each process, whether the other side had a member of its name before it started.
     has_moved: BTreeMap<usize, bool>,
     tally: Tally,
@@ -31,9 +29,7 @@ impl Observer for StayApart {
     reported_as!("clusters that were set up apart stay apart");
 
     fn handled(&mut self, look: Look<'_>, by: usize, _: usize) -> Result<(), String> {
-        let process = &look.processes[by];
-        let was_there = || self.names.contains(&(!process.is_neighbour, process.member.name.clone()));
-        self.has_moved.entry(by).or_insert_with(was_there);
+        self.has_moved.entry(by).or_insert_with(|| is_known_to_other_side(look, &look.processes[by]));
         Ok(())
     }
 
@@ -41,9 +37,8 @@ impl Observer for StayApart {
         let StepKind::Event(Event::ViewInstalled(change)) = kind else { return Ok(()) };
         let (process, view) = (&look.processes[by], &change.view);
         let side = look.truth.lineages.is_neighbour(view);
-        for member in view.records() {
-            self.seen_at.extend(host_of(member.endpoint.addr).map(|(host, _)| ((side, host), look.now)));
-            self.names.insert((side, member.name.clone()));
+        for (host, _) in view.records().filter_map(|it| host_of(it.endpoint.addr)) {
+            self.seen_at.insert((side, host), look.now);
         }
         if !change.joined.iter().any(|it| it.id == process.member.id) {
             return Ok(());
@@ -84,6 +79,10 @@ impl StayApart {
     }
 }
 
+fn is_known_to_other_side(look: Look<'_>, process: &Process) -> bool {
+    look.truth.lineages.has_known(&process.member.name, !process.is_neighbour)
+}
+
 /// Whether nothing that runs now ties the two sides to each other.
 pub(crate) fn are_set_up_apart(look: Look<'_>) -> bool {
     let up = || look.processes.iter().filter(|it| it.is_up());
@@ -93,9 +92,7 @@ pub(crate) fn are_set_up_apart(look: Look<'_>) -> bool {
         let lists = [&process.engine.setup().config.seeds, process.node().seeds()];
         let mut others = up().filter(|it| it.is_neighbour != process.is_neighbour);
         let lists_other_side = others.any(|other| lists.iter().any(|list| names_host(list, other.host)));
-        let is_namesake =
-            |it: &Process| it.is_neighbour != process.is_neighbour && it.member.name == process.member.name;
-        let is_moved_voter = process.node().me().seat.is_some() && look.processes.iter().any(is_namesake);
+        let is_moved_voter = process.node().me().seat.is_some() && is_known_to_other_side(look, process);
         is_astray || lists_other_side || is_moved_voter
     };
     !up().any(is_tied)

@@ -9,6 +9,7 @@ use gms_core::protocol::output::Destination;
 use gms_core::trace::{StepKind, TraceStep};
 
 use crate::coverage::Coverage;
+use crate::process::by_address;
 use crate::scenario::Moment;
 use crate::truth::Phase;
 
@@ -61,7 +62,11 @@ impl World {
         self.truth.note(self.now, &self.processes, index, kind);
         let (lineages, process) = (&mut self.truth.lineages, &self.processes[index]);
         match kind {
-            StepKind::Event(Event::ViewInstalled(change)) => lineages.note_view(process, &change.view),
+            StepKind::Event(Event::ViewInstalled(change)) if self.scenario.has_own_joins() => lineages
+                .note_fixed_voters(process.is_neighbour, &by_address(change.view.seeds()), &change.view),
+            StepKind::Event(Event::ViewInstalled(change)) => {
+                lineages.note_view(process.replica().map(|it| &it.seat), &change.view)
+            }
             StepKind::Event(Event::LeaseStarted { token } | Event::RoleAcquired { token, .. }) => {
                 if let Some(view) = process.view() {
                     lineages.note_grant(index, process.host, view, *token);

@@ -18,21 +18,23 @@ pub(super) fn move_in(site: &mut Site<'_>, at: Duration, can_move_voters: bool) 
     let first_new = site.scenario.members;
     let new_hosts = Vec::from_iter(first_new..first_new + site.rng.usize(1..=3));
     let mut voters = new_hosts.clone();
-    // Two new hosts need the worker as their third voter.
+    let mut leaves_at = at + site.up_to(4);
+    // Two new hosts need the worker as their third voter. It must have left before they ask there.
     if new_hosts.len() == 2 {
         voters.push(worker);
+        leaves_at = at;
     }
+    let t = site.scenario.member_timeout;
     for host in new_hosts {
-        let start_at = at + site.up_to(1);
+        let start_at = at + t / 4 + site.up_to(1);
         hand_over(site, start_at, host, &voters, false);
     }
-    let leaves_at = at + site.up_to(4);
     let fault = if site.rng.bool() { Fault::Leave { host: worker } } else { Fault::Crash { host: worker } };
     site.push(leaves_at, fault);
     let start_at = leaves_at + site.up_to(2);
     let renamed = site.rng.u32(..3) == 0;
     hand_over(site, start_at, worker, &voters, renamed);
-    start_at.max(at + site.scenario.member_timeout)
+    start_at.max(at + t * 2)
 }
 
 /// The operator moves the votes to the workers, and new machines get the addresses of the old voters.
