@@ -104,6 +104,8 @@ pub struct Setup {
     pub replica: Option<ReplicaSetup>,
     /// Whether a member with fixed seeds refuses every seat.
     pub(crate) never_votes: bool,
+    /// Whether the user has said that a member without seeds is the only one.
+    pub(crate) is_alone: bool,
     /// How many callers have announced a shutdown, and have not cancelled it.
     shutdowns: u32,
     pub(crate) access: Option<crate::member::Access>,
@@ -148,6 +150,7 @@ impl Setup {
             is_multiplexed: false,
             replica: None,
             never_votes: false,
+            is_alone: false,
             shutdowns: 0,
             access: None,
             turn_key: TurnKey([0; 32]),
@@ -295,6 +298,12 @@ impl Engine {
         node.set_turn_key(setup.turn_key);
         if setup.never_votes {
             node.refuse_seats();
+        }
+        // On loopback, any caller is a leftover of an earlier trial. Elsewhere, `--join` may have been forgotten.
+        //= docs/protocol.md#st-24
+        let is_alone = setup.is_alone || setup.endpoint.addr.ip().is_loopback();
+        if setup.config.seeds.is_empty() && is_alone {
+            node.stay_alone();
         }
         if let Some(replica) = replica {
             node.become_replica(replica, last_list);

@@ -10,7 +10,7 @@ pub use crate::event::hints::{
     AdvertiseHint, LEAVE_LOOPBACK, align, is_outdated, misfit, on_loopback, open_port, silence, waiting,
     wrong_address,
 };
-pub use crate::event::lists::{JoinHint, Lists, ONE_LIST};
+pub use crate::event::lists::{CHANGE_VOTERS, JoinHint, Lists, ONE_LIST};
 pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
@@ -130,6 +130,17 @@ pub fn records_apart_from<'a>(view: &'a View, other: &'a View) -> impl Iterator<
 #[cfg(feature = "runtime")]
 pub fn advertise_name(builder: crate::Builder, name: HostName) -> crate::Builder {
     builder.advertise_name(name)
+}
+
+/// Says whether a member without seeds is meant to run alone, even if its former cluster finds it.
+#[cfg(feature = "runtime")]
+pub const fn alone(builder: crate::Builder, is_alone: bool) -> crate::Builder {
+    builder.alone(is_alone)
+}
+
+/// Returns the names that a node needs resolved, beside those of its list and its `--join`.
+pub fn offered_names(node: &crate::protocol::Node) -> impl Iterator<Item = &SeedName> {
+    node.offered_names()
 }
 
 /// Returns a member's worst delays of the last day.

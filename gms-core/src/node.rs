@@ -36,7 +36,7 @@ use crate::membership::bootstrap::FirstView;
 use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
 use crate::membership::seed_plan::Target;
-use crate::membership::seed_table::{Guest, RivalCallers, SeedTable};
+use crate::membership::seed_table::{Guest, Rivals, SeedTable};
 use crate::membership::{former_members, seed_change};
 use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
@@ -79,7 +79,7 @@ pub struct Node {
     /// Set once the node of a guest has stopped.
     last_guest: Option<Guest>,
     /// Set once the node has stopped.
-    last_callers: RivalCallers,
+    last_rivals: Rivals,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -155,7 +155,7 @@ impl Node {
             roster: Roster::default(),
             removed_from: None,
             last_guest: None,
-            last_callers: RivalCallers::default(),
+            last_rivals: Rivals::default(),
             me,
             now,
             rng,
@@ -178,12 +178,19 @@ impl Node {
         }
     }
 
+    /// Keeps this node from giving way to a cluster that finds it. Call it before the first input.
+    pub(crate) fn stay_alone(&mut self) {
+        if let Phase::Joining(joining) = &mut self.phase {
+            joining.joiner.seeds.is_list_settled = true;
+        }
+    }
+
     /// Takes over what the `previous` node knew of other clusters, and the pace of the last cluster's
     /// `timing`. Call it before the first input.
     pub(crate) fn resume_discovery(&mut self, previous: &Self, timing: &Timing) {
         let Phase::Joining(joining) = &mut self.phase else { return };
         joining.poll_within(timing.member_timeout);
-        joining.joiner.seeds.resume_callers(previous.last_callers.clone());
+        joining.joiner.seeds.resume_rivals(previous.last_rivals.clone());
         if let Some(guest) = &previous.last_guest {
             joining.joiner.seeds.resume_guest(self.now, guest.clone(), previous.seeds());
         }
@@ -308,7 +315,7 @@ impl Node {
         self.start_step(now);
         self.is_in_batch &= !matches!(input, Input::Timeout);
         if let Input::Datagram { datagram, .. } = &input
-            && former_members::calls_another(datagram, &self.me.name)
+            && former_members::calls_another(datagram, self.me())
         {
             self.out.drop_message(DropCause::OtherRecipient);
             return self.settle();
@@ -506,7 +513,11 @@ impl Node {
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
         self.last_guest = self.seed_table().and_then(|table| table.guest.clone());
-        self.last_callers = self.seed_table().map(SeedTable::rival_callers).unwrap_or_default();
+        self.last_rivals = match &self.phase {
+            Phase::Joining(joining) => joining.joiner.seeds.rivals(None),
+            Phase::InView(member) => member.seeds.rivals(Some(&member.facts)),
+            Phase::Stopped(..) => Rivals::default(),
+        };
         if let Phase::InView(member) = &self.phase {
             self.last_snapshot = member.build_snapshot(true);
             self.replica.iter_mut().for_each(|replica| replica.remember(member));
@@ -596,9 +607,15 @@ impl Node {
             .names()
             .iter()
             .chain(self.seed_table().into_iter().flat_map(|table| table.outsiders()))
+            .chain(self.offered_names())
             .filter(|name| !name.is_personal())
             .cloned()
             .collect()
+    }
+
+    /// Returns the further names of a distant list that this process may take over. They need resolving too.
+    pub(crate) fn offered_names(&self) -> impl Iterator<Item = &SeedName> {
+        self.seed_table().into_iter().flat_map(SeedTable::offered_names)
     }
 
     /// Returns where a replica has answered for this seat.
@@ -688,6 +705,14 @@ impl Node {
         match &self.phase {
             Phase::InView(member) => member.seeds.second_clusters(&member.facts),
             Phase::Joining(_) | Phase::Stopped(..) => Vec::new(),
+        }
+    }
+
+    /// Returns a warning if this member could found a cluster beside its own, after a restart.
+    pub(crate) fn join_warning(&self) -> Option<crate::event::Warning> {
+        match &self.phase {
+            Phase::InView(member) if member.has_joined() => member.seeds.join_warning(),
+            Phase::Joining(_) | Phase::InView(_) | Phase::Stopped(..) => None,
         }
     }
 

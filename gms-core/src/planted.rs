@@ -142,6 +142,12 @@ faults! {
     CallersAreIgnored,
     /// st-22: voters don't call former members.
     FormerMembersAreForgotten,
+    /// st-22: a voter rejoins at once the new cluster that it has given up for a rival.
+    RivalsAreForgottenOnJoining,
+    /// st-24: a guest votes, although its `--join` has three or more entries and is distant.
+    DistantGuestsVote,
+    /// st-24: workers and voters with a long `--join` heed every caller, and keep asking it.
+    CallersSwayAll,
     /// st-4: a new voter grants removal votes at once.
     NewcomersFence,
     /// st-5: a seed's response counts as fresh from its arrival, not from when it was requested.

@@ -106,7 +106,9 @@ pub fn step_after_why(problem: &Warning) -> &str {
 fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
     let me = status.me.name.clone();
     match warning {
-        event::Warning::SeedsNotStored(_) | event::Warning::MemoNotStored(_) => vec![me],
+        event::Warning::SeedsNotStored(_)
+        | event::Warning::MemoNotStored(_)
+        | event::Warning::DistantJoin { .. } => vec![me],
         event::Warning::SeedsLag(lagging) => {
             let is_named = |it: &&SeedRow| lagging.contains(&it.name) || lagging.contains(&shown_seat(it));
             status.seeds.iter().filter(is_named).filter_map(|it| it.member.clone()).collect()

@@ -13,6 +13,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "conversion_unfinished",
     "crontab_differs",
     "crontab_refused",
+    "distant_join",
     "excluded",
     "job_clash",
     "job_dropped",

@@ -12,6 +12,7 @@ mod advertised;
 mod hosts;
 mod jobs;
 mod joining;
+mod lists;
 mod majority;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +92,7 @@ impl Health {
         joining::not_joined(facts, &mut grouping);
         joining::founded_on_loopback(facts, &mut grouping);
         advertised::wrong_address(facts, &mut grouping);
+        lists::distant_joins(facts, &mut grouping);
         hosts::held(facts, &mut grouping);
         hosts::removed(facts, &mut grouping);
         hosts::vacant(facts, &mut grouping);

@@ -72,6 +72,9 @@ pub(crate) struct RunArgs {
     /// voters. Run `gms bootstrap --lost none` once, or add `--members-only` if you need no jobs or locks.
     #[arg(long, env = "GMS_JOIN", value_name = "HOST:PORT,…", value_parser = values::join)]
     pub(crate) join: Vec<String>,
+    /// The `--alone` of the commands that have it.
+    #[arg(skip)]
+    pub(crate) is_alone: bool,
     /// Name of this member, unique in the cluster [default: host name]
     #[arg(long, env = "GMS_NAME", value_name = "NAME")]
     pub(crate) name: Option<String>,

@@ -16,7 +16,7 @@ use gms_text::escape;
 
 use super::jobs::{self, Job};
 use super::run;
-use crate::args::CronArgs;
+use crate::args::{CronArgs, RunArgs};
 use crate::exit::{Code, Failure};
 
 pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
@@ -34,7 +34,7 @@ pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
     run::raise_open_files();
     match &args.at {
         Some(at) => jobs::client::serve(job, at, args.http_ca.clone(), &args.run.outside),
-        None => run::start(args.run, Some(job)),
+        None => run::start(RunArgs { is_alone: args.alone, ..args.run }, Some(job)),
     }
 }
 

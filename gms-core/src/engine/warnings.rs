@@ -77,6 +77,7 @@ impl Engine {
             warnings.extend(self.lags.warning(now, view));
         }
         warnings.extend(self.node.second_clusters());
+        warnings.extend(self.node.join_warning());
         warnings.extend(self.store_warnings());
         warnings.extend(self.node.future_schedules(now).into_iter().take(Warning::KIND_MAX));
         warnings.extend(self.node.channel_warnings());

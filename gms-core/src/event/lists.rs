@@ -17,6 +17,9 @@ use crate::seeds::{SeedList, SeedName};
 pub const ONE_LIST: &str = "if a cluster works already, use the --join that `gms seeds` shows there, and add voters \
      with `gms seeds set` or `gms seeds add`; in a new cluster, each voter lists all voters, itself too";
 
+/// The step for an operator who has edited `--join` to get other voters.
+pub const CHANGE_VOTERS: &str = "to change the voters, follow docs/guide/runbooks.md#change-the-voters";
+
 /// Why a process is in no cluster, and what to do. Both are clauses without a full stop.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JoinHint {
@@ -117,10 +120,12 @@ impl Lists<'_> {
         } else {
             format!("restart this member with `--join {join}`")
         };
+        // Only its memory of that cluster keeps it from founding its own.
+        let danger = if self.is_listed { ", so a restart could run jobs twice" } else { "" };
         if theirs.len() > 1 {
             return JoinHint {
-                what: format!("{at} is in a working cluster with other voters"),
-                next: format!("{restart}; to change the voters, use `gms seeds set` or `gms seeds add`"),
+                what: format!("{at} is in a working cluster with other voters{danger}"),
+                next: format!("{restart}; {CHANGE_VOTERS}"),
             };
         }
         let right = if self.is_listed && self.own.len() > 1 {
@@ -129,7 +134,7 @@ impl Lists<'_> {
             String::from("a --join that lists all voters")
         };
         JoinHint {
-            what: format!("{at} is in a cluster whose only voter is {join}"),
+            what: format!("{at} is in a cluster whose only voter is {join}{danger}"),
             next: format!(
                 "if that voter was started alone by mistake, restart it with {right}; if its cluster should stay, \
                  {restart}, and add voters with `gms seeds set` or `gms seeds add`"

@@ -133,6 +133,15 @@ pub enum Warning {
         /// Why the last handshake failed.
         why: String,
     },
+    /// This member has no state directory, and is in its own seed list, which differs from the cluster's in
+    /// more than one entry. If it restarts while it is cut off, it can found a second cluster.
+    #[non_exhaustive]
+    DistantJoin {
+        /// The seeds that this member was started with.
+        join: SeedList,
+        /// The cluster's seeds.
+        voters: SeedList,
+    },
 }
 
 impl Warning {
@@ -144,10 +153,15 @@ impl Warning {
         match self {
             Self::OtherSeeds { is_working: true, .. } => {
                 "stop the wrong cluster's members, delete `seeds` in any --state-dir of theirs, and start them with the \
-                 other's voters in --join; to keep both, give one its own --cluster"
+                 other's voters in --join; to keep both, give one its own --cluster, or take its hosts out of the other's \
+                 --join"
             }
             Self::OtherSeeds { .. } => {
                 "gms status there says which side to restart with which --join; to add voters, use `gms seeds set` or `gms seeds add`"
+            }
+            Self::DistantJoin { .. } => {
+                "restart it with the cluster's voters in --join; to change the voters, follow \
+                 docs/guide/runbooks.md#change-the-voters"
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
             Self::SharedSeat { .. } => {
@@ -206,6 +220,7 @@ impl fmt::Display for Warning {
             Self::OtherSeeds { address, seeds, is_working } => {
                 write_other_seeds(f, *address, seeds, *is_working)
             }
+            Self::DistantJoin { join, voters } => write_distant_join(f, join, voters),
             Self::SharedSeedName(shared) => shared.fmt(f),
             Self::SharedSeat { seed, others } => write_shared_seat(f, seed, others),
             Self::StuckHandover { role, owner, to, waited } => {
@@ -282,8 +297,15 @@ fn write_other_seeds(
             "{at} is in a second cluster with this name and other seeds ({seeds}), so jobs may run twice"
         )
     } else {
-        write!(f, "{at} has other seeds ({seeds}), so it can't join and may run a second cluster")
+        write!(f, "{at} has other seeds ({seeds}), so it can't join, and a restart could run jobs twice")
     }
+}
+
+fn write_distant_join(f: &mut fmt::Formatter<'_>, join: &SeedList, voters: &SeedList) -> fmt::Result {
+    write!(
+        f,
+        "--join makes this member a voter of {join}, but the cluster has {voters}, so a restart could run jobs twice"
+    )
 }
 
 fn write_expiry(

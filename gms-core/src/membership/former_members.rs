@@ -6,14 +6,15 @@
 //! A process that gets one asks back, and gives way before it acts (`seed_table/callers.rs`).
 //!
 //! The address may pass to an unrelated process, as a pod's address or an ephemeral port does. So a
-//! call is addressed to a hash of the member's name, and a process with another name drops it.
+//! call is addressed to a hash of the member's name, and a process with another name drops it. So
+//! does a process without a seat: it can't found a cluster, and may have been moved to another one.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
-use crate::member::{ShortId, canonical};
+use crate::member::{Member, ShortId, canonical};
 use crate::message::{Asked, Datagram, DatagramBody};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -82,13 +83,14 @@ impl FormerMembers {
     }
 }
 
-/// Whether `datagram` calls a former member that has another name than this process.
+/// Whether `datagram` is a call that does not concern `me`, which has another name or no seat.
 //= docs/protocol.md#st-22
-pub(crate) fn calls_another(datagram: &Datagram, own_name: &str) -> bool {
+pub(crate) fn calls_another(datagram: &Datagram, me: &Member) -> bool {
     let DatagramBody::FindCoordinator { asked, .. } = datagram.body else { return false };
     let recipient = datagram.head.recipient;
     let is_call = asked == Asked::default() && recipient != ShortId::default();
-    is_call && recipient != name_hash(own_name)
+    planted!(CallersSwayAll => return is_call && recipient != name_hash(&me.name));
+    is_call && (me.seat.is_none() || recipient != name_hash(&me.name))
 }
 
 fn name_hash(name: &str) -> ShortId {

@@ -103,7 +103,7 @@ impl Joining {
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
         if !is_replica {
             seeds.keep_polling(&config.seeds);
-            seeds.has_stored_list = me.stores_seeds() && list.is_decided();
+            seeds.is_list_settled = me.stores_seeds() && list.is_decided();
         }
         seeds.restart_polling(now);
         let poll_interval_max = POLL_INTERVAL_MAX.min(timing.member_timeout);
@@ -238,15 +238,10 @@ impl Joining {
     /// `--join` names only in part.
     fn follow(&mut self, now: Timestamp, info: &ClusterInfo) {
         let Joiner { me, seeds, cluster_name, timing, .. } = &mut self.joiner;
-        if info.cluster_name != *cluster_name || me.replica().is_some() || !seeds.is_heeded(info.asked) {
+        if info.cluster_name != *cluster_name || me.replica().is_some() {
             return;
         }
-        let follows = if me.stores_seeds() {
-            stored_seeds::follows(seeds.list(), info)
-        } else {
-            seeds.judge_as_guest(now, info)
-        };
-        if !follows || seeds.best_cluster(now, timing).is_some() {
+        if !seeds.follows(now, info) || seeds.best_cluster(now, timing).is_some() {
             return;
         }
         if !me.stores_seeds() {
@@ -558,6 +553,7 @@ impl Joining {
             }
             Some(request) => request.at + REDIRECT_MIN,
         };
+        let due = due.max(self.joiner.seeds.may_join_from(best.cluster));
         if now < due {
             self.join_at = Some(due);
             return;

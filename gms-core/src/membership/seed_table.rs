@@ -11,6 +11,7 @@
 //!
 //! A responder is "isolated" if it is in a cluster, but has lost contact with a majority of the voters.
 
+mod addresses;
 mod callers;
 mod configured;
 mod guest;
@@ -18,6 +19,7 @@ mod polling;
 #[cfg(feature = "runtime")]
 pub(crate) mod replies;
 mod seed;
+mod stance;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -34,8 +36,9 @@ use crate::view::View;
 
 use polling::Polling;
 use seed::{Heard, Responder, SecondCluster, Seed};
+use stance::Stance;
 
-pub(crate) use callers::RivalCallers;
+pub(crate) use callers::Rivals;
 pub(super) use configured::outsider_interval;
 pub(crate) use guest::Guest;
 pub(crate) use polling::{Channel, asked, discovery_request};
@@ -75,13 +78,16 @@ pub(crate) struct SeedTable {
     pub(crate) is_calling: bool,
     /// The clusters that this replica's discovery has chosen for it to join.
     pub(crate) chosen: Vec<ClusterId>,
-    /// Whether the list can change without a restart, so that `claimed` may be out of date.
-    may_be_renamed: bool,
+    /// Whether this process stores its list. That can then change without a restart, so `claimed` may be
+    /// out of date.
+    has_directory: bool,
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
-    /// Whether this incarnation began with a list from its state directory.
-    pub(crate) has_stored_list: bool,
+    /// Whether this incarnation began with a list from its state directory, or is meant to run alone.
+    pub(crate) is_list_settled: bool,
+    /// Whether this member was in its cluster's first view.
+    pub(crate) is_founder: bool,
     /// The list of `--join`, unless this is a replica.
     configured: Option<SeedList>,
     /// Seeds of `configured` that are not in `list`. They are polled only to find a rival.
@@ -90,6 +96,10 @@ pub(crate) struct SeedTable {
     outsiders_due: Timestamp,
     /// Unlisted processes that have sent us a request with a distant list.
     callers: Vec<Seed>,
+    /// The cluster that the last incarnation gave up for a rival, and until when this one stays out of it.
+    given_up: Option<(ClusterId, Timestamp)>,
+    /// The further names of a distant list that this process may take over.
+    offered: Vec<Seed>,
     /// When a working cluster with a distant list first responded.
     distant_cluster_at: Option<Timestamp>,
     /// When the list last changed. The seed indexes in earlier requests are stale.
@@ -113,14 +123,17 @@ impl SeedTable {
             personal: None,
             is_calling: false,
             chosen: Vec::new(),
-            may_be_renamed: me.stores_seeds(),
+            has_directory: me.stores_seeds(),
             list: list.clone(),
             seeds: Vec::new(),
-            has_stored_list: false,
+            is_list_settled: false,
+            is_founder: false,
             configured: None,
             outsiders: Vec::new(),
             outsiders_due: Timestamp::ZERO,
             callers: Vec::new(),
+            given_up: None,
+            offered: Vec::new(),
             distant_cluster_at: None,
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
@@ -140,6 +153,7 @@ impl SeedTable {
         }
         let mut known = std::mem::take(&mut self.seeds);
         known.append(&mut self.outsiders);
+        known.append(&mut self.offered);
         for seed in &mut known {
             // That cluster may be the one whose list we are taking over.
             let is_ours = seed.second_cluster.take_if(|second| second.list.is_near(list)).is_some();
@@ -184,8 +198,8 @@ impl SeedTable {
         let mut is_new = false;
         for (name, addr) in found {
             let addr = canonical(*addr);
-            let Some(seed) = self.polled_mut().find(|seed| seed.name == *name && seed.addr != Some(addr))
-            else {
+            let mut rows = self.seeds.iter_mut().chain(&mut self.outsiders).chain(&mut self.offered);
+            let Some(seed) = rows.find(|seed| seed.name == *name && seed.addr != Some(addr)) else {
                 continue;
             };
             *seed = Seed { voter: seed.voter, ..Seed::new(name.clone(), Some(addr)) };
@@ -216,7 +230,7 @@ impl SeedTable {
             return Some(seat);
         }
         let claimed = self.claimed.as_ref().map(|claimed| self.list.seat(claimed));
-        let claimed = claimed.filter(|seat| seat.is_some() || !self.may_be_renamed);
+        let claimed = claimed.filter(|seat| seat.is_some() || !self.has_directory);
         claimed.unwrap_or_else(|| self.seeds.iter().position(|seed| self.leads_here(seed)))
     }
 
@@ -282,7 +296,7 @@ impl SeedTable {
             return;
         }
         let is_distant = is_ours && !is_near;
-        let is_rival = is_distant && self.is_rival(info);
+        let is_rival = is_distant && self.stance(info) != Stance::Ignore;
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         // Another replica may have this address by now, and it inherits nothing.
@@ -307,19 +321,6 @@ impl SeedTable {
             (true, false) => SeedAnswer::OtherSeeds(info.seeds.as_join()),
             (true, true) => answer_of(info),
         };
-    }
-
-    /// Whether the sender of a response with a distant list is a rival.
-    fn is_rival(&self, info: &ClusterInfo) -> bool {
-        let row = seat_of(info.asked);
-        if row < self.seeds.len() {
-            info.is_working()
-        } else if self.outsider_numbers().contains(&row) {
-            // With a near `--join`, the outsider is just a retired seed, whose host may have any use now.
-            info.is_working() && self.has_distant_join()
-        } else {
-            self.gives_way_to(info)
-        }
     }
 
     /// Whether this process could be in one cluster with the responder, as far as the lists go.

@@ -135,6 +135,7 @@ impl InView {
         let mut rng = fastrand::Rng::with_seed(seed);
         let Joiner { me, mut past, clock, mut seeds, .. } = joiner;
         seeds.withholds_seat = false;
+        seeds.is_founder = first.view.number() == 1;
         if me.stores_seeds() {
             past.seeds = Some(seeds.list().clone());
         }

@@ -28,7 +28,7 @@ impl Node {
                         let Joiner { seeds: table, timing, .. } = &mut joining.joiner;
                         table.handle_caller(
                             (self.now, timing),
-                            from,
+                            (from, asked),
                             (&cluster_name, &seeds, padding),
                             &mut self.out,
                         );

@@ -128,6 +128,11 @@ impl Builder {
         self.join(seeds.into_iter().map(|seed| seed.to_string()))
     }
 
+    pub(crate) const fn alone(mut self, is_alone: bool) -> Self {
+        self.setup.is_alone = is_alone;
+        self
+    }
+
     /// Sets how many voters a cluster of [replicas](Self::join) keeps: 1, 3, 5 or 7. Defaults to 3.
     ///
     /// The largest value among the members holds. With 0, this member never votes. Fixed seeds allow

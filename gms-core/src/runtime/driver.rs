@@ -384,7 +384,7 @@ impl Driver {
                 if self.engine.node().me().seat.is_some() {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
-                if !calls_another(&datagram, &self.me.name) {
+                if !calls_another(&datagram, self.engine.node().me()) {
                     self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
                 }
                 if self.engine.node().view().is_none() {

@@ -152,6 +152,7 @@ pub(crate) fn with_own_joins() -> Vec<Box<dyn Observer>> {
     vec![
         Box::<settings::GivesWay>::default(),
         Box::<settings::JoinersGetIn>::default(),
+        Box::<settings::NamesTheDanger>::default(),
         Box::<neighbours::StayApart>::default(),
         Box::<one_view_per_number::OneViewPerNumber>::default(),
         Box::<views_go_on::ViewsGoOn>::default(),

@@ -1,12 +1,14 @@
-//! Invariants for hosts whose `--join` is only half right (st-21, st-22).
+//! Invariants for hosts whose `--join` is only half right (st-21 to st-24).
 //!
 //! Such a host may start a second cluster. [`GivesWay`] demands that it never acts while its own
-//! cluster can reach it, and [`JoinersGetIn`] that no further address keeps a joiner out.
+//! cluster can reach it, and [`JoinersGetIn`] that no further address keeps a joiner out. [`NamesTheDanger`]
+//! demands a warning from each member that could start one after a restart, and from no other.
 //! T is the member timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gms_core::event::Warning;
 use gms_core::member::ClusterId;
 use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
@@ -15,7 +17,7 @@ use gms_core::{Event, Timestamp, View};
 use crate::coverage::{Exemption, Tally};
 use crate::network::{Host, host_of};
 use crate::observe::{Look, Observer};
-use crate::process::{Process, seed_host};
+use crate::process::{Process, by_address, seed_host};
 
 /// For how many T voters look for a former member.
 const REMEMBERED: u32 = 120;
@@ -71,7 +73,7 @@ impl Observer for GivesWay {
                     continue;
                 }
                 let was_there = self.joined_at.get(&index).is_some_and(|at| *at <= founded_at);
-                if !was_there || !member.may_act(look.now) || !self.knows(look, index, other, founder.host) {
+                if !was_there || !member.may_act(look.now) || !self.knows(look, index, other, founder) {
                     continue;
                 }
                 if self.tally.admit(could_reach(look, [member, founder], founded_at)).is_some() {
@@ -88,10 +90,11 @@ impl Observer for GivesWay {
 }
 
 impl GivesWay {
-    /// Whether the member `index` has a reason to look for `host`, and may speak for its cluster.
-    fn knows(&self, look: Look<'_>, index: usize, view: &View, host: Host) -> bool {
-        let member = &look.processes[index];
-        let is_in_join = names_host(&member.engine.setup().config.seeds, host);
+    /// Whether the member `index` has a reason to look for `founder`, and may speak for its cluster.
+    fn knows(&self, look: Look<'_>, index: usize, view: &View, founder: &Process) -> bool {
+        let (member, host) = (&look.processes[index], founder.host);
+        // To a long `--join`, that member could be a neighbour's with a wrong list.
+        let is_in_join = names_host(&member.join(), host) && founder.join().len() < 3;
         if !view.is_holder(&member.member.id) {
             // It can't tell a sole voter's restart from a second cluster.
             return is_in_join && view.seeds().len() > 1;
@@ -107,6 +110,13 @@ fn has_stored_list(process: &Process) -> bool {
     let setup = process.engine.setup();
     let has_rejoined = process.born_at != process.started_at;
     setup.stored_seeds.is_some() || (setup.stores_seeds && has_rejoined)
+}
+
+/// Whether the cluster wants this process's vote, although its long `--join` is distant and no directory overrules it.
+fn expects_other_voters(process: &Process, voters: &SeedList) -> bool {
+    let join = process.join();
+    let is_distant = join.len() >= 3 && !join.is_near(&by_address(voters));
+    is_distant && !process.engine.setup().stores_seeds && names_host(voters, process.host)
 }
 
 fn could_reach(look: Look<'_>, ends: [&Process; 2], since: Timestamp) -> Result<(), Exemption> {
@@ -152,10 +162,48 @@ impl Observer for JoinersGetIn {
             let is_listed = |it: &&&Process| it.host != joiner.host && names_host(join, it.host);
             let Some(contact) = contacts.iter().find(is_listed) else { continue };
             let is_overruled = has_stored_list(joiner) && !joiner.fits(contact.node().seeds());
-            let is_judged = self.tally.admit(Exemption::WrongList.when(is_overruled)).is_some();
-            if is_judged && joiner.node().view_in_place().is_none() {
+            let is_refused = expects_other_voters(joiner, contact.node().seeds());
+            let case = Exemption::WrongList
+                .when(is_overruled || is_refused)
+                .and_then(|()| look.truth.conditions.were_fair_since(look.now));
+            if self.tally.admit(case).is_some() && joiner.node().view_in_place().is_none() {
                 let (joiner, contact) = (joiner.host, contact.host);
                 return Err(format!("m{joiner} lists {join}, and is in no view although m{contact} answers"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Compares each member's warning about its `--join` with what that list really names.
+#[derive(Debug, Default)]
+pub(crate) struct NamesTheDanger {
+    next_look: Timestamp,
+    tally: Tally,
+}
+
+impl Observer for NamesTheDanger {
+    reported_as!("a member says if its restart could run jobs twice");
+
+    fn handled(&mut self, look: Look<'_>, _: usize, _: usize) -> Result<(), String> {
+        let t = look.scenario.member_timeout;
+        if look.now < self.next_look {
+            return Ok(());
+        }
+        self.next_look = look.now + t / 4;
+        // A new process has not resolved its names yet.
+        let members =
+            look.processes.iter().filter(|it| it.may_act(look.now) && look.now >= it.started_at + t / 4);
+        for member in members {
+            let (host, join, voters) = (member.host, member.join(), by_address(member.node().seeds()));
+            let could_found = names_host(&join, host) && !join.is_near(&voters);
+            let is_dangerous = could_found && !member.engine.setup().stores_seeds;
+            let warnings = member.engine.warnings(member.clock.local(look.now));
+            let warns = warnings.iter().any(|it| matches!(it, Warning::DistantJoin { .. }));
+            self.tally.check();
+            if warns != is_dangerous {
+                let says = if warns { "warns" } else { "does not warn" };
+                return Err(format!("m{host} lists {join} in a cluster of {voters}, and {says}"));
             }
         }
         Ok(())

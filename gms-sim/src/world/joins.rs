@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::engine::Input;
+use gms_core::internal::offered_names;
 use gms_core::protocol::Command;
 use gms_core::seeds::SeedList;
 
@@ -31,10 +32,14 @@ impl World {
     /// Answers a process's lookups. Like the runtime, it makes them whenever its list changes.
     pub(super) fn resolve_names(&mut self, index: usize) {
         let process = &mut self.processes[index];
-        if !self.uses_names || process.resolved_for.as_ref() == Some(process.node().seeds()) {
+        if !self.uses_names {
             return;
         }
-        process.resolved_for = Some(process.node().seeds().clone());
+        let wanted = (process.node().seeds().clone(), offered_names(process.node()).cloned().collect());
+        if process.resolved_for.as_ref() == Some(&wanted) {
+            return;
+        }
+        process.resolved_for = Some(wanted);
         let hosts = BTreeSet::from_iter(self.processes.iter().map(Process::host));
         let found = hosts.into_iter().map(|host| (host_name(host), address(host, 0))).collect();
         self.push_result(self.now + LOOKUP_TAKES, index, Input::Command(Command::SeedAddresses(found)));

@@ -23,6 +23,7 @@ mod jobs;
 mod joining;
 mod large;
 mod letting_go;
+mod lists;
 mod losses;
 mod machines;
 mod members;

@@ -74,7 +74,7 @@ pub(crate) fn lead(args: LeadArgs) -> Result<Code, Failure> {
         ));
     }
     let job = Job::of_lead(&args)?;
-    start(args.run, Some(job))
+    start(RunArgs { is_alone: args.alone, ..args.run }, Some(job))
 }
 
 /// Makes room for the descriptors of many runs.

@@ -69,6 +69,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         .members_only(args.member.members_only)
         .durable_schedules(args.member.durable_schedules)
         .rejoin(!args.member.no_rejoin);
+    builder = gms_core::internal::alone(builder, args.is_alone);
     if let Some(timeout) = args.member.leave_timeout {
         builder = builder.leave_timeout(timeout);
     }

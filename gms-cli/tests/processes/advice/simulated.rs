@@ -302,6 +302,15 @@ fn old_settings_are_replaced() {
 }
 
 #[test]
+fn a_member_that_lists_itself_gets_the_voters() {
+    // The usual invariants assume that all hosts have one list.
+    let mut site = Simulation::with(T, Vec::new(), Vec::new());
+    let join = |list: &[usize]| [Fault::Join { host: 3, list: list.to_vec(), names: false }, restart(3)];
+    site.apply(join(&[3]));
+    site.follow("distant_join", "restart it with the cluster's voters", |site| site.apply(join(&[0, 1, 2])));
+}
+
+#[test]
 fn schedules_wait_for_a_seed() {
     let mut site = Simulation::new(job(&[0], RARELY));
     site.apply([Fault::Crash { host: 2 }, restart(1)]);

@@ -1,18 +1,19 @@
-//! Model check of a half-right `--join` that is rolled out to a running cluster (st-21, st-22).
+//! Model check of a half-right `--join` that is rolled out to a running cluster (st-21 to st-24).
 //!
 //! Hosts 0 to 2 vote, and host 3 does not. None has a state directory. Any host may restart, and then
 //! has the new setting. The production `SeedTable` judges each response: whether its sender is a rival,
 //! and whether to learn its list. A cluster is known by its list, because `clusters.rs` checks
 //! successive clusters with one list.
 //!
-//! The network works, so a new cluster acts only after its voters have heard all that call them. A
-//! process in no cluster is "free".
+//! The network works, so a new cluster acts only after its voters have heard all that call them. A cut
+//! would let any majority of a `--join` found a cluster. So once all hosts have one long `--join`, only a list
+//! that is near it may act. A process in no cluster is "free".
 
 use stateright::{Model, Property};
 
 use super::plant;
 use super::report::{dead_end, holds};
-use crate::membership::seed_table::{SeedTable, discovery_request};
+use crate::membership::seed_table::{SeedTable, asked, discovery_request};
 use crate::planted::Planted;
 use crate::seeds::quorum;
 use crate::testing::*;
@@ -25,6 +26,7 @@ const VOTERS: Hosts = 0b0111;
 
 const ONE_ACTS: &str = "two clusters never act at the same time";
 const NO_STRAY: &str = "a voter with the right list never follows a sole voter";
+const SURVIVES_CUT: &str = "a list that acts is near the long --join of all hosts";
 
 #[derive(Clone, Copy, Hash, PartialEq, Debug)]
 struct Process {
@@ -136,16 +138,30 @@ impl World {
         std::collections::BTreeSet::from_iter(acting.map(|it| it.list)).len()
     }
 
-    /// Whether `host` polls `other`, or is called by it. Voters call every host, as a former member.
+    /// Whether `other` polls `host` as a seed, or calls it. Voters call every host, as a former member.
+    fn knows(&self, other: u8, host: u8) -> bool {
+        let them = self.on(other);
+        let is_voter = them.is_member && them.list & 1 << other != 0;
+        is_voter || them.list & 1 << host != 0
+    }
+
+    /// Whether `host` polls `other`, or gets its requests.
     fn may_hear(&self, host: u8, other: u8) -> bool {
         let (me, them) = (self.on(host), self.on(other));
-        let is_voter = them.is_member && them.list & 1 << other != 0;
-        let is_called = them.has_stamp && (is_voter || (them.list | them.join) & 1 << host != 0);
+        let is_called = them.has_stamp && (self.knows(other, host) || them.join & 1 << host != 0);
         host != other && (is_called || (me.list | me.join | me.rivals) & 1 << other != 0)
     }
 
-    /// Has `table` ask `other`, and returns the response.
-    fn ask(&self, table: &mut SeedTable, other: u8) -> ClusterInfo {
+    /// Whether no majority of a long `--join` that all hosts have could found a cluster beside one that acts.
+    fn survives_cut(&self) -> bool {
+        let join = self.on(0).join;
+        let is_rolled_out = join.count_ones() >= 3 && self.processes.iter().all(|it| it.join == join);
+        let mut acting = self.processes.iter().filter(|it| it.acts && self.works(it));
+        !is_rolled_out || acting.all(|it| seeds(it.list).is_near(&seeds(join)))
+    }
+
+    /// Has the `table` of `host` ask `other`, and returns the response.
+    fn ask(&self, table: &mut SeedTable, host: u8, other: u8) -> ClusterInfo {
         let listed = table.list().names().iter().chain(table.outsiders());
         let row = listed.take_while(|name| **name != seed(other)).count();
         // A listed host has its row already. Any distant list gives the others one.
@@ -155,9 +171,10 @@ impl World {
         else {
             unreachable!("that is a request");
         };
+        let index = if self.knows(other, host) { 0 } else { distant.len() };
         table.handle_caller(
             (at(1), &timing()),
-            addr(other),
+            (addr(other), asked(at(1), index)),
             ("test", &distant, padding),
             &mut Outbox::default(),
         );
@@ -176,7 +193,7 @@ impl World {
 
     fn hear(&mut self, host: u8, other: u8) {
         let mut table = self.on(host).table(host);
-        let info = self.ask(&mut table, other);
+        let info = self.ask(&mut table, host, other);
         let them = *self.on(other);
         let me = self.on_mut(host);
         if me.is_member {
@@ -189,10 +206,9 @@ impl World {
         }
         me.rivals = me.rivals & !(1 << other) | u8::from(table.has_rival()) << other;
         // The second response comes after the wait for the other entries.
-        let is_heeded = table.is_heeded(info.asked);
         if table.best_cluster(at(1), &timing()).is_some() {
             me.enter(them.list, them.acts);
-        } else if is_heeded && [1, 1_000].into_iter().any(|now| table.judge_as_guest(at(now), &info)) {
+        } else if [1, 1_000].into_iter().any(|now| table.follows(at(now), &info)) {
             *me = Process { list: them.list, has_stamp: true, has_learned: true, rivals: 0, ..*me };
         }
     }
@@ -212,7 +228,7 @@ impl World {
         let me = *self.on(host);
         let mut table = me.table(host);
         for other in each(me.list | me.join).filter(|other| *other != host) {
-            self.ask(&mut table, other);
+            self.ask(&mut table, host, other);
         }
         if table.give_up_learned_list(at(1)) {
             let is_rival = |other: &u8| *other != host && self.works(self.on(*other));
@@ -292,6 +308,7 @@ impl Model for Setting {
                 let strays = world.hosts(|it| it.join == VOTERS && it.list.count_ones() == 1);
                 strays & VOTERS == 0
             }),
+            Property::always(SURVIVES_CUT, |_, world: &World| world.survives_cut()),
             Property::sometimes("a guest acts", |_, world: &World| {
                 world.processes.iter().any(|it| it.has_learned && it.acts)
             }),
@@ -303,6 +320,7 @@ const ONE_VOTER: [Hosts; 4] = [0b0001; 4];
 const ONE_WORKER: [Hosts; 4] = [0b1000; 4];
 const OWN_ADDRESS: [Hosts; 4] = [0b0001, 0b0010, 0b0100, 0b1000];
 const VOTER_AND_WORKER: [Hosts; 4] = [0b1001; 4];
+const NEW_VOTERS: [Hosts; 4] = [0b1011; 4];
 
 const fn setting(joins: [Hosts; 4], restarts: u8) -> Setting {
     Setting { joins, restarts, planted: &[] }
@@ -327,10 +345,16 @@ fn a_rollout_makes_no_second_cluster() {
 }
 
 #[test]
+//= docs/protocol.md#st-24
+fn new_voters_end_the_old_list() {
+    holds("joins, new voters", setting(NEW_VOTERS, if super::is_full() { 6 } else { 4 }));
+}
+
+#[test]
 #[ignore = "takes long: it searches many states"]
 //= docs/protocol.md#st-21
 fn a_finished_rollout_leaves_a_cluster() {
-    for joins in [ONE_VOTER, ONE_WORKER, VOTER_AND_WORKER] {
+    for joins in [ONE_VOTER, ONE_WORKER, VOTER_AND_WORKER, NEW_VOTERS] {
         assert_eq!(stuck(&format!("joins {joins:?}"), &setting(joins, 5)), None);
     }
 }
@@ -345,5 +369,6 @@ fn faults_planted_in_the_rules_for_joins_are_found() {
         breaks("joins, CallersAreIgnored", with(&[Planted::CallersAreIgnored], joins), ONE_ACTS);
     }
     breaks("joins, SoleVotersGetGuests", with(&[Planted::SoleVotersGetGuests], ONE_VOTER), NO_STRAY);
+    breaks("joins, DistantGuestsVote", with(&[Planted::DistantGuestsVote], NEW_VOTERS), SURVIVES_CUT);
     assert!(stuck("joins, GuestsKeepDeadLists", &with(&[Planted::GuestsKeepDeadLists], ONE_VOTER)).is_some());
 }

@@ -4,15 +4,17 @@
 //! cluster sends it discovery requests, which carry that cluster's list. A sender with a distant list
 //! is a *caller*. A request can be forged or stale, so the process asks back, and trusts only the response.
 //!
-//! A caller can be a *rival*, like a seed of another cluster. The process then founds nothing, and
-//! abandons a cluster that has not acted yet. The hard case is a caller whose own cluster is broken,
-//! because a single stale host must not block a sound start. So such a caller stops only a sole voter.
+//! A caller can be a *rival*, like a seed of another cluster: `stance.rs` decides that. The process then
+//! founds nothing, and abandons a cluster that has not acted yet. Its next incarnation must remember
+//! why, or it would found that cluster again, or rejoin it.
 
 use std::net::SocketAddr;
 
 use crate::config::Timing;
+use crate::facts::Facts;
 use crate::io::outbox::Outbox;
-use crate::message::{Asked, ClusterInfo, Zeros};
+use crate::member::ClusterId;
+use crate::message::{Asked, Zeros};
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
@@ -22,9 +24,13 @@ use super::seed::Seed;
 
 const CALLERS_MAX: usize = 4;
 
-/// The callers that were rivals when an incarnation ended. Without them, the next would found again.
+/// What an incarnation passes on about its rivals.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RivalCallers(Vec<Seed>);
+pub(crate) struct Rivals {
+    callers: Vec<Seed>,
+    /// The cluster that it gave up for a rival, and until when to stay out of that.
+    given_up: Option<(ClusterId, Timestamp)>,
+}
 
 impl SeedTable {
     /// Asks the sender of a discovery request back, if it may belong to another cluster with our name.
@@ -32,7 +38,7 @@ impl SeedTable {
     pub(crate) fn handle_caller(
         &mut self,
         (now, timing): (Timestamp, &Timing),
-        from: SocketAddr,
+        (from, asked): (SocketAddr, Asked),
         (cluster_name, list, padding): (&str, &SeedList, Zeros),
         out: &mut Outbox,
     ) {
@@ -44,16 +50,22 @@ impl SeedTable {
         }
         let known = self.polled().position(|seed| seed.addr == Some(from));
         let Some(row) = known.or_else(|| self.add_caller(now, timing, from)) else { return };
-        // Two clusters that ask each other back without a limit would never end.
-        let is_due = |seed: &Seed| now >= seed.asked_at + timing.request_interval();
-        if self.polled().nth(row).is_some_and(is_due) {
+        let Some(caller) = self.polled_mut().nth(row) else { return };
+        // A request to one of the caller's voters has that seat's index, and a call by name has index 0.
+        if seat_of(asked) < list.len() {
+            caller.is_stranger = false;
+        }
+        // Two clusters would ask each other back for ever, unless the pause is longer than a round trip.
+        let is_known = caller.second_cluster.is_some();
+        let pause = if is_known { timing.heartbeat_interval } else { timing.request_interval() };
+        if now >= caller.asked_at + pause {
             self.poll_seat(now, row, out);
         }
     }
 
     /// Gives `addr` a row, and returns its index in requests. Returns `None` if all rows are in use.
     fn add_caller(&mut self, now: Timestamp, timing: &Timing, addr: SocketAddr) -> Option<usize> {
-        let caller = Seed::new(SeedName::of_address(addr)?, Some(addr));
+        let caller = Seed { is_stranger: true, ..Seed::new(SeedName::of_address(addr)?, Some(addr)) };
         let first = self.outsider_numbers().end;
         if self.callers.len() < CALLERS_MAX.min(SEATS_POLLED_MAX - first) {
             self.callers.push(caller);
@@ -69,50 +81,42 @@ impl SeedTable {
         Some(first + spare)
     }
 
-    /// Whether a caller with this response, whose list is distant, is a rival.
-    //= docs/protocol.md#st-22
-    pub(super) fn gives_way_to(&self, caller: &ClusterInfo) -> bool {
-        // A list from disk is no guess, and its seeds know better than a stranger.
-        if self.has_stored_list || caller.seeds.has_personal_seat() {
-            return false;
-        }
-        let has_seat = caller.seat.is_some();
-        if caller.seeds.len() == 1 {
-            // After a sole voter's restart, its guests report a working cluster until their leases end.
-            return caller.is_working() && has_seat;
-        }
-        // An operator who forces a list means to go on without the others.
-        let is_alone = self.list.len() == 1 && !self.list.is_recovered();
-        let may_work_again = caller.membership.is_some() || (has_seat && caller.seeds.is_decided());
-        caller.is_working() || (is_alone && may_work_again)
-    }
-
-    /// Whether a response comes from an address that this process lists, or from a rival.
-    pub(crate) fn is_heeded(&self, asked: Asked) -> bool {
-        match seat_of(asked).checked_sub(self.outsider_numbers().end) {
-            Some(caller) => self.callers.get(caller).is_some_and(|seed| seed.is_rival),
-            None => true,
-        }
-    }
-
     /// Returns the indexes in requests of the callers that pass `test`.
     pub(super) fn caller_numbers(&self, test: impl Fn(&Seed) -> bool) -> Vec<usize> {
         let numbered = (self.outsider_numbers().end..).zip(&self.callers);
         numbered.filter(|(_, seed)| test(seed)).map(|(number, _)| number).collect()
     }
 
-    pub(crate) fn rival_callers(&self) -> RivalCallers {
-        RivalCallers(self.callers.iter().filter(|seed| seed.is_rival).cloned().collect())
+    /// Returns what the next incarnation must know. `facts` are those of a process in a view.
+    //= docs/protocol.md#st-22
+    pub(crate) fn rivals(&self, facts: Option<&Facts>) -> Rivals {
+        let callers = self.callers.iter().filter(|seed| seed.is_rival).cloned().collect();
+        let Some(facts) = facts else { return Rivals { callers, given_up: self.given_up } };
+        // A cluster that has acted gives way to no caller, even if it has to start again.
+        if facts.now >= facts.startup_grace_ends {
+            return Rivals::default();
+        }
+        let stays_out_until = facts.startup_grace_ends + facts.timing().request_interval();
+        Rivals { callers, given_up: self.has_rival().then(|| (facts.view.cluster(), stays_out_until)) }
     }
 
     /// Returns the rivals of any kind that `list` does not name.
-    pub(super) fn rivals_outside(&self, list: &SeedList) -> RivalCallers {
+    pub(super) fn rivals_outside(&self, list: &SeedList) -> Rivals {
         let rivals = self.polled().filter(|seed| seed.is_rival && list.seat(&seed.name).is_none());
-        RivalCallers(rivals.cloned().collect())
+        Rivals { callers: rivals.cloned().collect(), given_up: self.given_up }
     }
 
-    pub(crate) fn resume_callers(&mut self, callers: RivalCallers) {
-        self.callers = callers.0;
+    pub(crate) fn resume_rivals(&mut self, rivals: Rivals) {
+        self.given_up = rivals.given_up;
+        self.callers = rivals.callers;
         self.callers.truncate(CALLERS_MAX.min(SEATS_POLLED_MAX - self.outsider_numbers().end));
+    }
+
+    /// Returns from when this process may ask to join `cluster`. During the grace period of one that it has
+    /// given up, it would only leave again, and each time cost two views.
+    //= docs/protocol.md#st-22
+    pub(crate) fn may_join_from(&self, cluster: ClusterId) -> Timestamp {
+        planted!(RivalsAreForgottenOnJoining => return Timestamp::ZERO);
+        self.given_up.filter(|(id, _)| *id == cluster).map_or(Timestamp::ZERO, |(_, until)| until)
     }
 }

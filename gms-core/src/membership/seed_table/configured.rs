@@ -42,6 +42,11 @@ impl SeedTable {
         self.configured.as_ref().is_some_and(|configured| !configured.is_near(&self.list))
     }
 
+    /// Whether `--join` has three or more entries. It then means the voters, and not just contacts.
+    pub(super) fn has_long_join(&self) -> bool {
+        self.configured.as_ref().is_some_and(|configured| configured.len() >= 3)
+    }
+
     /// Returns the configured seeds that the list in use lacks, reusing their `known` state.
     pub(super) fn outsiders_among(&self, known: &[Seed]) -> Vec<Seed> {
         let names = self.configured.iter().flat_map(SeedList::names);
@@ -73,7 +78,14 @@ impl SeedTable {
         }
         self.outsiders_due = facts.now + outsider_interval(facts);
         self.check_way_back(facts);
-        let mut numbers = self.caller_numbers(|caller| caller.second_cluster.is_some());
+        // A founder that should have given way keeps the alarm up after the calls have ended. If any member
+        // did, a host that has been moved on purpose would raise it for ever.
+        let has_missed_calls = self.is_founder && !self.is_list_settled;
+        let keeps_asking = |caller: &Seed| {
+            planted!(CallersSwayAll => return caller.second_cluster.is_some());
+            has_missed_calls && !caller.is_stranger && caller.second_cluster.is_some()
+        };
+        let mut numbers = self.caller_numbers(keeps_asking);
         for (number, outsider) in self.outsider_numbers().zip(&self.outsiders) {
             if !self.leads_here(outsider) && !outsider.leads_to_peer(facts) {
                 numbers.push(number);
@@ -102,6 +114,14 @@ impl SeedTable {
             (has_lasted && is_other).then_some(warning)
         };
         self.polled().filter_map(warning).collect()
+    }
+
+    /// Returns a warning if this member could found a cluster beside its own, after a restart.
+    //= docs/protocol.md#st-23
+    pub(crate) fn join_warning(&self) -> Option<Warning> {
+        let join = self.configured.as_ref().filter(|_| !self.has_directory)?;
+        let could_found = self.is_in_own_join() && !self.is_near_join(&self.list);
+        could_found.then(|| Warning::DistantJoin { join: join.clone(), voters: self.list.clone() })
     }
 
     /// Returns the row of a name in the list or in `--join`.

@@ -6,24 +6,25 @@
 //! A restart forgets that list, and a late response may bring an old one back. Enough guests with an
 //! old list could then start a second cluster. So a learned list gives no seat outside a view.
 //!
-//! The hard case is a process with the right `--join`, one of whose seeds was started alone by
-//! mistake. It must not follow that seed. So a cluster with a sole voter gets a guest only if every
-//! entry of `--join` belongs to it.
+//! `stance.rs` decides which clusters a process follows. This module adds the waits that let it decide on
+//! complete answers, and keeps a guest's record true.
 
 use std::time::Duration;
 
 use crate::event::SeedAnswer;
 use crate::facts::Facts;
-use crate::membership::stored_seeds;
 use crate::message::ClusterInfo;
 use crate::seeds::{SeedList, SeedName, SeedsTag, quorum};
 use crate::time::Timestamp;
 
 use super::SeedTable;
 use super::seed::Seed;
+use super::stance::Stance;
 
 /// How long the other entries of `--join` get to report a cluster that fits better.
 const OTHERS_WAIT: Duration = Duration::from_millis(200);
+/// How long the names of a cluster's list get to resolve, before a long `--join` is compared with it.
+const NAMES_WAIT: Duration = Duration::from_secs(1);
 /// For how many member timeouts no entry may lead to the cluster, before status says so. A restart
 /// of the listed member takes less.
 const STRANDED_AFTER: u32 = 12;
@@ -42,10 +43,13 @@ pub(crate) struct Guest {
 }
 
 impl SeedTable {
-    /// Judges a response for a process without a state directory. Returns whether it should
-    /// [learn](Self::learn) that list.
+    /// Judges a response for a process in no cluster. Returns whether it should take over that list. Without
+    /// a state directory, it must [learn](Self::learn) it.
     //= docs/protocol.md#st-21
-    pub(crate) fn judge_as_guest(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
+    pub(crate) fn follows(&mut self, now: Timestamp, info: &ClusterInfo) -> bool {
+        if self.has_directory {
+            return self.stance(info) == Stance::Follow;
+        }
         let Some(configured) = self.configured.as_ref().filter(|_| info.is_working()) else { return false };
         if self.is_compatible(info) {
             let may_vote = self.claimed.is_some() || self.own_seat().is_some();
@@ -54,21 +58,29 @@ impl SeedTable {
             }
             return false;
         }
+        if self.stance(info) == Stance::Ignore || info.seeds.has_personal_seat() {
+            return false;
+        }
+        let lacks_addresses = self.has_long_join() && !self.note_offer(&info.seeds);
+        if self.stance(info) != Stance::Follow {
+            return false;
+        }
+        let waited = now.since(*self.distant_cluster_at.get_or_insert(now));
+        let awaits_names = lacks_addresses && waited < NAMES_WAIT;
+        let awaits_others = !self.lists_only_members(info) && waited < OTHERS_WAIT;
+        !awaits_names && !awaits_others
+    }
+
+    /// Returns the list that a cluster's must be newer than.
+    pub(super) fn list_to_replace(&self) -> &SeedList {
         // Any other list in use has the stamp of a cluster that this process has just abandoned.
-        let own = if self.has_learned() { &self.list } else { configured };
-        if !stored_seeds::follows(own, info) {
-            return false;
-        }
-        if configured.names().iter().all(|name| self.belongs(name, info)) {
-            return true;
-        }
-        planted!(EveryEntryMustBelong => return false);
-        planted!(SoleVotersGetGuests => return true);
-        if info.seeds.len() == 1 {
-            return false;
-        }
-        let first_seen = *self.distant_cluster_at.get_or_insert(now);
-        now.since(first_seen) >= OTHERS_WAIT
+        let is_worth_keeping = self.has_directory || self.has_learned();
+        self.configured.as_ref().filter(|_| !is_worth_keeping).unwrap_or(&self.list)
+    }
+
+    /// Whether every entry of `--join` speaks for joining the responder's cluster.
+    pub(super) fn lists_only_members(&self, info: &ClusterInfo) -> bool {
+        self.configured.iter().flat_map(SeedList::names).all(|name| self.belongs(name, info))
     }
 
     /// Whether this entry of `--join` speaks for joining the responder's cluster.
@@ -82,6 +94,14 @@ impl SeedTable {
 
     fn has_learned(&self) -> bool {
         self.guest.as_ref().is_some_and(|guest| guest.has_learned)
+    }
+
+    /// Whether this member must not ask for a seat. It stays out of a cluster that wants its vote, but a name
+    /// may lead here only after it has joined.
+    //= docs/protocol.md#st-24
+    pub(crate) fn expects_other_voters(&self) -> bool {
+        planted!(DistantGuestsVote => return false);
+        self.guest.is_some() && self.has_long_join() && !self.is_near_join(&self.list)
     }
 
     /// Makes this process a guest that uses `list`, without the right to bootstrap with it.
@@ -123,7 +143,7 @@ impl SeedTable {
         self.guest = None;
         self.withholds_seat = false;
         self.adopt(now, &configured);
-        self.resume_callers(rivals);
+        self.resume_rivals(rivals);
         true
     }
 
@@ -141,7 +161,7 @@ impl SeedTable {
     }
 
     /// Whether `--join` gives this process a seat, with which it could bootstrap after a restart.
-    fn is_in_own_join(&self) -> bool {
+    pub(super) fn is_in_own_join(&self) -> bool {
         let entries = self.configured.iter().flat_map(SeedList::names);
         self.claimed.is_some() || entries.filter_map(|name| self.listed(name)).any(|it| self.leads_here(it))
     }

@@ -75,6 +75,8 @@ pub(super) struct Seed {
     /// Whether it last responded from a working cluster with our name but other seeds. Silence
     /// does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
+    /// Whether this is a caller that has never asked for this process, by its name or as one of its voters.
+    pub(super) is_stranger: bool,
     /// Set if the last response came from a second cluster. Unlike `is_rival`, it is only reported.
     pub(super) second_cluster: Option<SecondCluster>,
     /// Whether a configuration mismatch at this seed was reported to the application.
@@ -102,6 +104,7 @@ impl Seed {
             only_on_streams: None,
             mismatch: None,
             is_rival: false,
+            is_stranger: false,
             second_cluster: None,
             is_reported: false,
         }

@@ -69,6 +69,7 @@ impl InView {
     pub(super) fn request_seat(&mut self) {
         if self.facts.me.seat.is_none()
             && let Some(name) = self.seeds.own_name().filter(|name| !name.is_personal())
+            && !self.seeds.expects_other_voters()
         {
             self.own_requests.amend(&self.facts, |me| me.seat = Some(name.clone()));
         }
@@ -225,7 +226,7 @@ impl InView {
     pub(super) fn handle_polled_as_seed(&mut self, cluster_name: &str, seeds: &SeedList) {
         let yields =
             self.past.seeds.as_ref().is_some_and(|own| stored_seeds::yields(&self.facts, own, seeds));
-        if yields && cluster_name == self.facts.view.cluster_name() {
+        if yields && !self.seeds.is_list_settled && cluster_name == self.facts.view.cluster_name() {
             self.past.seeds = Some(seeds.clone());
             self.end = Some(End::Excluded(self.facts.view.id(), ExclusionCause::OtherCluster));
         }

@@ -71,7 +71,7 @@ impl InView {
                 self.seeds.poll_back(&self.facts, from, *asker, on_stream, out);
                 if !self.facts.view.contains(asker) {
                     let time = (self.facts.now, self.facts.timing());
-                    self.seeds.handle_caller(time, from, (cluster_name, seeds, *padding), out);
+                    self.seeds.handle_caller(time, (from, *asked), (cluster_name, seeds, *padding), out);
                 }
                 self.check_address(from, *asker, out);
             }

@@ -254,8 +254,10 @@ impl Driver {
     pub(super) fn update_seed_addresses(&mut self, now: Timestamp) {
         // The list can change without a new view: a process outside a cluster adopts its peers'
         // lists.
-        if self.engine.is_running() && self.resolved != self.engine.node().seeds().names() {
-            self.resolved = self.engine.node().seeds().names().to_vec();
+        let node = self.engine.node();
+        let wanted = || node.seeds().names().iter().chain(node.offered_names());
+        if self.engine.is_running() && !wanted().eq(&self.resolved) {
+            self.resolved = wanted().cloned().collect();
             self.seeds_changed = true;
         }
         if !std::mem::take(&mut self.seeds_changed) {

@@ -1,0 +1,32 @@
+//! Members whose `--join` is not the cluster's list of voters.
+//!
+//! Every member sees which others have another list, but only each of those knows whether it could found
+//! a cluster with it. One step cures both problems.
+
+use gms_core::internal::CHANGE_VOTERS;
+
+use super::{Facts, Grouping};
+use crate::values::some;
+
+pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    let mut founders =
+        Vec::from_iter(grouping.find(&["distant_join"]).iter().flat_map(|it| it.about.clone()));
+    if founders.is_empty() {
+        return;
+    }
+    founders.sort_unstable();
+    let mut outdated = [founders.as_slice(), &facts.seeds.outdated].concat();
+    outdated.sort_unstable();
+    outdated.dedup();
+
+    let summary = format!(
+        "A restart could run jobs twice, because --join on {} names other voters than the cluster has.",
+        some(founders.into_iter())
+    );
+    let effect = String::from("If those voters start while they are cut off, they found a second cluster.");
+    let voters = Vec::from_iter(facts.seeds.seeds.iter().map(|seed| seed.name.as_str())).join(",");
+    let order = if outdated.len() > 1 { ", one at a time," } else { "" };
+    let next =
+        format!("restart {}{order} with `--join {voters}`; {CHANGE_VOTERS}", some(outdated.into_iter()));
+    grouping.add((summary, vec![effect], next), |it| it.is(&["distant_join", "outdated_seeds"]));
+}

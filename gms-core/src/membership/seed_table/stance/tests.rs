@@ -1,0 +1,90 @@
+use super::Condition::{Broken, Unknown, Working};
+use super::Source::{Acquaintance, Listed, RetiredSeed, Stranger};
+use super::Stance::{Follow, Ignore, Wait};
+use super::*;
+use crate::model::token::Token;
+use crate::seeds::SeedList;
+use crate::testing::*;
+
+/// A host that lists itself and one other, and has been called by its working cluster.
+const CALLED: Case = Case {
+    source: Acquaintance,
+    cluster: Working,
+    is_settled: false,
+    may_found: true,
+    has_long_join: false,
+    is_sole_voter: false,
+    has_directory: false,
+    is_newer: true,
+    may_be_stray: false,
+    wants_its_vote: false,
+};
+
+#[test]
+//= docs/protocol.md#st-24
+fn each_row_decides_its_case() {
+    let long = Case { has_long_join: true, ..CALLED };
+    for (case, expected) in [
+        (CALLED, Follow),
+        (Case { is_settled: true, ..CALLED }, Ignore),
+        (Case { is_settled: true, source: Listed, ..CALLED }, Follow),
+        (Case { may_found: false, ..CALLED }, Ignore),
+        (Case { may_found: false, source: Listed, ..CALLED }, Follow),
+        (Case { source: Stranger, ..CALLED }, Follow),
+        (Case { source: Stranger, ..long }, Ignore),
+        (long, Follow),
+        (Case { source: RetiredSeed, ..CALLED }, Ignore),
+        (Case { source: RetiredSeed, may_found: false, ..CALLED }, Follow),
+        (Case { cluster: Broken, is_sole_voter: true, ..CALLED }, Wait),
+        (Case { cluster: Broken, is_sole_voter: true, source: Listed, ..CALLED }, Ignore),
+        (Case { cluster: Broken, ..CALLED }, Ignore),
+        (Case { cluster: Unknown, is_sole_voter: true, ..CALLED }, Ignore),
+        (Case { is_newer: false, has_directory: true, ..CALLED }, Wait),
+        (Case { has_directory: true, may_be_stray: true, wants_its_vote: true, ..long }, Follow),
+        (Case { may_be_stray: true, ..CALLED }, Wait),
+        (Case { wants_its_vote: true, ..long }, Wait),
+        (Case { wants_its_vote: true, ..CALLED }, Follow),
+    ] {
+        assert_eq!(decide(case), expected, "{case:?}");
+    }
+}
+
+/// Returns the table of m0, whose `--join` has the addresses of these members.
+fn listing(hosts: [u8; 3]) -> SeedTable {
+    let join = SeedList::new(hosts.map(seed)).unwrap();
+    let mut table = SeedTable::new(&member(0), "test", &join, None);
+    table.keep_polling(&join);
+    table
+}
+
+/// Whether m0 follows the cluster of `a`, `b` and `c`, for which the last entry of its list answers at `now`.
+fn follows_names(table: &mut SeedTable, now: u64) -> bool {
+    let seeds = SeedList::new(["a", "b", "c"].map(name)).unwrap().decided_by(Token(9));
+    let info = answer(ClusterInfo { seeds, ..in_cluster(2, CLUSTER, 2, 1) }, 2, now);
+    table.hear(at(now), &info);
+    table.follows(at(now), &info)
+}
+
+#[test]
+//= docs/protocol.md#st-24
+fn lists_are_compared_by_address() {
+    // The names lead to m0, m1 and m2.
+    for (join, follows) in [([0, 1, 2], true), ([0, 2, 3], false), ([1, 2, 3], false)] {
+        let mut table = listing(join);
+        assert!(!follows_names(&mut table, 1_000), "it waits for the names");
+        assert!(table.resolve(&[(name("a"), addr(0)), (name("b"), addr(1)), (name("c"), addr(2))]));
+        assert_eq!(follows_names(&mut table, 1_500), follows, "{join:?}");
+        assert_eq!(follows_names(&mut table, 9_000), follows, "{join:?}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#st-24
+fn a_late_name_brings_no_vote() {
+    let mut table = listing([1, 2, 3]);
+    assert!(!follows_names(&mut table, 1_000));
+    assert!(follows_names(&mut table, 2_000), "names that don't resolve keep no worker out");
+    table.learn(at(2_000), &SeedList::new(["a", "b", "c"].map(name)).unwrap());
+    assert!(table.resolve(&[(name("a"), addr(0)), (name("b"), addr(1)), (name("c"), addr(2))]));
+    assert!(table.expects_other_voters());
+}
