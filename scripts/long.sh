@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -189,6 +189,13 @@ rollouts() {
     is_root || { not_here "rollouts: all" "needs root" && return; }
     compile
     python_step 20m "rollouts: all" deploy/tests/rollouts.py "$gms"
+}
+
+# New voters in --join, and neighbouring clusters, through a second failure.
+lists() {
+    is_root || { not_here "lists: all" "needs root" && return; }
+    compile
+    python_step 20m "lists: all" deploy/tests/lists.py "$gms"
 }
 
 # Zones that lose their network again and again. Its deadlines need the whole machine.

@@ -181,13 +181,13 @@ ROWS = {
     ),
     "voter_with_another_list": Row(
         {1: "123", 2: "123", 3: "389"},
-        1,
-        "h3 was started with another --join list",
+        3,
+        "is in a working cluster with other voters",
         "123",
         ("123",),
-        then={3: "123"},
+        "this member with",
+        "3",
         founders=2,
-        sources=("status",),
     ),
     "typo_before_any_cluster": Row(
         {1: "123", 3: "139"}, 1, "each voter lists all voters, itself too", "123", then={3: "123", 2: "123"}

@@ -48,7 +48,8 @@ SPELLINGS: dict[str, tuple[Callable[[int], str], tuple[int, ...]]] = {
     "one_worker_last": (lambda _: join(4), (5, 4)),
     "own_address": (join, (4, 1, 5, 2, 3)),
     "retired_host": (lambda _: join(1, RETIRED), HOSTS),
-    "typo": (lambda _: join(2, 3, TYPO), (5, 4, 3, 2, 1)),
+    # On a voter, this list would replace host 1. `lists.py` has the refusal.
+    "typo": (lambda _: join(2, 3, TYPO), (5, 4)),
     "names": (lambda _: ",".join(f"host{it}" for it in VOTERS), (5, 4, 3, 2, 1)),
 }
 
