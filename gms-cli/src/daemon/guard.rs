@@ -50,6 +50,7 @@
 //! and the member's port open until the program has ended. If a process might outlive both guardians,
 //! `watches` marks the connections so that their close proves nothing.
 
+mod awaited;
 mod backstop;
 mod caller;
 mod capture;
@@ -70,12 +71,13 @@ mod tree;
 mod user;
 mod watches;
 
+pub(crate) use awaited::Awaited;
 pub(crate) use backstop::{is_global_root, try_out as try_backstop};
 pub(crate) use caller::{Caller, SIGNALS, Stops};
 pub(crate) use capture::Tail;
 pub(crate) use guardian::{NOT_RUN, code_of, command, own_args};
 pub(crate) use launch::{Launch, in_memory};
-pub(crate) use orphans::{Awaited, Sweeper, kill_all_hooks, kill_hook, reap_detached, reap_own_group};
+pub(crate) use orphans::{Sweeper, keep_reaping, kill_all_hooks, kill_hook};
 pub(crate) use program::{Program, Remaining, Terms};
 pub(crate) use run::once as run_once;
 pub(crate) use standby::Standby;

@@ -5,7 +5,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use rustix::process::{Signal, WaitOptions, kill_process_group, waitpgid, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::sleep;
@@ -14,9 +14,8 @@ use super::guard::{self, Awaited};
 
 /// How much is kept of each stream that a hook prints to.
 const OUTPUT_BYTES_MAX: u64 = 500;
-/// How often to poll for the end of a hook's descendants: of killed ones, and of those that may run on.
-const REAP_KILLED_AGAIN: Duration = Duration::from_millis(20);
-const REAP_LEFTOVERS_AGAIN: Duration = Duration::from_secs(1);
+/// How often to poll for the end of a process group that was killed.
+const REAP_AGAIN: Duration = Duration::from_millis(20);
 
 pub(crate) struct Hook<'a> {
     pub(crate) timeout: Duration,
@@ -82,8 +81,7 @@ impl Hook<'_> {
 
     /// Returns `None` after the timeout.
     async fn exit_code(&self, command: &mut Command, printed: &mut Printed) -> std::io::Result<Option<i32>> {
-        // What an earlier hook has detached was neither below it nor in its group.
-        guard::reap_detached();
+        guard::keep_reaping();
         let mut running = Running { process: None, stdin: None, kills_leftovers: self.kills_leftovers };
         let (child, _) = running.process.insert(Awaited::spawn(command)?);
         let stdout = child.stdout.take();
@@ -132,29 +130,35 @@ struct Running {
 impl Drop for Running {
     fn drop(&mut self) {
         let Some((mut child, awaited)) = self.process.take() else { return };
-        let (pid, is_alive) = (awaited.0, child.id().is_some());
-        let below = if is_alive { guard::kill_hook(pid) } else { Vec::new() };
-        if self.kills_leftovers {
-            let _ = kill_process_group(pid, Signal::KILL);
+        let group = awaited.0;
+        let kills_leftovers = self.kills_leftovers;
+        if kills_leftovers {
+            awaited.include_group();
         }
-        let kills = is_alive || self.kills_leftovers;
+        if child.id().is_some() {
+            guard::kill_hook(group);
+        }
+        if kills_leftovers {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
         // At the end of the process there is no runtime.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
-        // This process may adopt the orphans, so they would stay as zombies. One that hangs must hold up nothing.
+        // A process that hangs must hold up nothing.
         runtime.spawn(async move {
             let _ = child.wait().await;
+            if kills_leftovers {
+                reap_group(group).await;
+            }
             drop(awaited);
-            for pid in below {
-                while matches!(waitpid(Some(pid), WaitOptions::NOHANG), Ok(None)) {
-                    sleep(REAP_KILLED_AGAIN).await;
-                }
-            }
-            while let Ok(reaped) = waitpgid(pid, WaitOptions::NOHANG) {
-                if reaped.is_none() {
-                    sleep(if kills { REAP_KILLED_AGAIN } else { REAP_LEFTOVERS_AGAIN }).await;
-                }
-            }
         });
+    }
+}
+
+async fn reap_group(group: Pid) {
+    while let Ok(reaped) = waitpgid(group, WaitOptions::NOHANG) {
+        if reaped.is_none() {
+            sleep(REAP_AGAIN).await;
+        }
     }
 }
 

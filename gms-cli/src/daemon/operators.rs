@@ -2,13 +2,14 @@
 //!
 //! Without that flag, every local user may be able to. This module also works out when that is so, and warns.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use gms_api::client::Client;
 use gms_core::member::Access;
 use gms_http::daemon::Accounts;
 
+use super::guard::Awaited;
 use crate::args::{HttpAddr, OutsideArgs};
 use crate::exit::Failure;
 
@@ -64,7 +65,7 @@ pub(super) fn entry_in_file(database: &str, key: &str, field: usize) -> Option<V
 ///
 /// The entry may spell the name differently: SSSD answers `app` with `app@corp.example`.
 pub(super) fn entry_of_system(database: &str, key: &str) -> Option<Vec<String>> {
-    let answer = Command::new("getent").args([database, "--", key]).stdin(Stdio::null()).output().ok()?;
+    let answer = Awaited::output(Command::new("getent").args([database, "--", key])).ok()?;
     rows(&answer.stdout).into_iter().next()
 }
 

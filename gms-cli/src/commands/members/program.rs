@@ -76,9 +76,7 @@ async fn run_each(
             let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input), kills_leftovers: false };
             let mut command = Command::new(program);
             command.args(args).env("GMS_LOST_HOSTS", lost.join(" ")).stdin(Stdio::piped());
-            let result = hook.run(&mut command).await;
-            guard::reap_own_group();
-            let Err(failed) = result else { break };
+            let Err(failed) = hook.run(&mut command).await else { break };
             let time = humantime::format_duration(wait);
             output::complain(&format!("{} {}: trying again in {time}", program.display(), failed.why));
             // A newer list does not wait.

@@ -2,11 +2,11 @@
 //!
 //! It asks `getent` and `id`, which also know the users of LDAP and other directories.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use rustix::process::{getegid, geteuid};
 
-use crate::daemon::guard::Identity;
+use crate::daemon::guard::{Awaited, Identity};
 use crate::daemon::jobs::Account;
 use crate::daemon::operators::{ID_FIELD, NAME_FIELD, entry_in_file, entry_of_system};
 
@@ -40,7 +40,7 @@ fn entry(key: &str, field: usize) -> Option<[String; 7]> {
 }
 
 fn groups(user: &str) -> Option<Vec<u32>> {
-    let output = Command::new("id").args(["-G", "--", user]).stdin(Stdio::null()).output().ok()?;
+    let output = Awaited::output(Command::new("id").args(["-G", "--", user])).ok()?;
     let text = String::from_utf8(output.stdout).ok().filter(|text| !text.is_empty())?;
     text.split_whitespace().map(|group| group.parse().ok()).collect()
 }

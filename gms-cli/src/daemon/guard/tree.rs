@@ -16,6 +16,7 @@ use rustix::process::{
 };
 use tokio::time::sleep;
 
+use super::awaited;
 use super::cgroup::Cgroup;
 use super::procfs::{Children, Stat, has_ended};
 use crate::platform::set_child_subreaper;
@@ -29,7 +30,9 @@ const STUCK_AFTER: Duration = Duration::from_secs(1);
 const LOOK_AGAIN_IF_STUCK: Duration = Duration::from_millis(100);
 
 /// From now on, descendants whose parents end become children of this process, so that they can be found.
+/// Call it before this process starts a guardian.
 pub(crate) fn adopt_orphans() {
+    awaited::list_mut().is_complete = false;
     // Without it, those that left their process group are not found.
     let _ = set_child_subreaper(Some(getpid()));
 }
@@ -171,8 +174,11 @@ impl Tree {
                 return;
             }
             for pid in left.into_iter().flatten() {
-                // The child of another one becomes a child of this process when that ends.
-                let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+                // While the list is busy, a hook may pass for the program. Its exit code is not ours.
+                if awaited::try_list().is_some_and(|list| !list.children.contains(&pid)) {
+                    // The child of another one becomes a child of this process when that ends.
+                    let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+                }
             }
             sleep(pause).await;
         }
@@ -239,6 +245,10 @@ fn is_of_program(pid: Pid) -> Option<bool> {
     let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     if waitid(WaitId::Pid(pid), look).is_err() {
         // The sentinel, which closes a dead member's sockets. It is the only child for which it can't wait.
+        return Some(false);
+    }
+    if awaited::try_list().is_some_and(|list| list.children.contains(&pid)) {
+        // A hook. Its environment is gone once it has ended, and hidden under `sudo`.
         return Some(false);
     }
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

@@ -10,7 +10,6 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::daemon::guard::reap_own_group;
 use crate::daemon::hook::{Failed, Hook};
 
 /// How long one run may take before it is killed, so that a hung one does not silence all that follow.
@@ -44,7 +43,6 @@ impl OnEvent {
                     tracing::warn!(program = %program.display(), error = %why, "on-event program failed");
                 }
                 remarks.send_modify(|remarks| report(remarks, result));
-                reap_own_group();
                 next = events.next(with_evidence).await;
             }
         });
