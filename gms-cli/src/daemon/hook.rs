@@ -3,6 +3,7 @@
 //! A hook that takes too long, or that nobody waits for any more, is killed with all that it has started.
 
 use std::convert::Infallible;
+use std::fs::File;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
@@ -56,6 +57,17 @@ impl Failed {
             tracing::warn!(role, "{hook} said: {}", gms_text::escape(said));
         }
         self.why
+    }
+}
+
+/// Gives a hook its own process group, so that its `kill 0` spares `gms`.
+///
+/// In a terminal's foreground it stays in the group of `gms`, because only that group gets Ctrl-C and
+/// may read the terminal, as for a password.
+pub(crate) fn set_apart_unless_in_foreground(command: &mut Command) {
+    let has_terminal = File::open("/dev/tty").is_ok();
+    if !has_terminal || guard::procfs::is_in_background() {
+        command.process_group(0);
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::daemon::hook::Hook;
+use crate::daemon::hook::{self, Hook};
 use crate::daemon::{executable, guard};
 use crate::exit::{Code, Failure};
 use crate::{output, render};
@@ -76,6 +76,7 @@ async fn run_each(
             let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input), kills_leftovers: false };
             let mut command = Command::new(program);
             command.args(args).env("GMS_LOST_HOSTS", lost.join(" ")).stdin(Stdio::piped());
+            hook::set_apart_unless_in_foreground(&mut command);
             let Err(failed) = hook.run(&mut command).await else { break };
             let time = humantime::format_duration(wait);
             output::complain(&format!("{} {}: trying again in {time}", program.display(), failed.why));

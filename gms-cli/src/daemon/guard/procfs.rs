@@ -27,8 +27,12 @@ pub(super) struct Stat {
 
 impl Stat {
     pub(super) fn of(pid: Pid) -> Option<Self> {
+        Self::read(&format!("/proc/{pid}/stat"))
+    }
+
+    fn read(file: &str) -> Option<Self> {
         // The name may have any bytes.
-        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = fs::read(file).ok()?;
         let stat = String::from_utf8_lossy(&stat);
         // After the name come: 0 state, 1 ppid, 2 pgrp, 3 session, 4 tty_nr, 5 tpgid, 17 num_threads, 19 starttime.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
@@ -75,6 +79,11 @@ pub(super) fn has_ended(pid: Pid) -> bool {
         // `/proc` may hide the processes of other users.
         None => test_kill_process(pid) == Err(Errno::SRCH),
     }
+}
+
+/// Whether this process is known to be outside the foreground of a terminal.
+pub(crate) fn is_in_background() -> bool {
+    Stat::read("/proc/self/stat").is_some_and(|me| !me.is_in_foreground)
 }
 
 /// Those of `signals` that this process does not ignore. Catching the others would undo `nohup` for the program.

@@ -235,7 +235,7 @@ pub(super) fn is_guardian(pid: Pid) -> bool {
 
 /// Whether this child of the member belongs to the run that `began` then. When in doubt, it does.
 fn is_of_run(pid: Pid, began: Timestamp) -> bool {
-    // A program may clear or overwrite its environment. Those of `--on-event` start in the member's group.
+    // A program may clear or overwrite its environment. On a terminal, `--on-event` has the member's group.
     let is_stranger = |(its, ours): (Stat, Stat)| its.group == ours.group || started_before(&its, began);
     is_of_program(pid).unwrap_or_else(|| !Stat::of(pid).zip(Stat::of(getpid())).is_some_and(is_stranger))
 }

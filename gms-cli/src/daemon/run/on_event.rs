@@ -10,7 +10,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::daemon::hook::{Failed, Hook};
+use crate::daemon::hook::{self, Failed, Hook};
 
 /// How long one run may take before it is killed, so that a hung one does not silence all that follow.
 const RUN_TAKES_MAX: Duration = Duration::from_secs(30);
@@ -78,6 +78,7 @@ async fn run(program: &Path, event: &str) -> Result<(), Failed> {
     let mut command = Command::new(program);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::inherit());
     command.envs(crate::daemon::inherited::lost_variables());
+    hook::set_apart_unless_in_foreground(&mut command);
     if event.len() <= VARIABLE_BYTES_MAX {
         command.env("GMS_EVENT", event);
     }
