@@ -21,10 +21,37 @@ use crate::args::HealthArgs;
 use crate::daemon::hook::{Failed, Hook};
 use crate::daemon::{executable, inherited};
 
-/// A shell script that runs the check `$1`. A watcher kills the group when stdin closes, which also happens
-/// if `gms` is killed. The watcher is an orphan, because a check may wait for all its children.
-const WATCHED: &str =
-    r#"exec 3<&0 < /dev/null; ( (read -r line <&3; kill -KILL 0) & ); exec /bin/sh -c "$1" 3<&-"#;
+/// The shell script that runs a check.
+///
+/// It and the check's text come in variables. On a command line, `pgrep -f` would find its own pattern.
+const SCRIPT: &str = r#"
+exec 3<&0 < /dev/null
+# The watcher's arguments are the processes to kill. Another PID namespace's /proc would name wrong ones.
+test /proc/self -ef /proc/$$ && set -- $$
+# The watcher is an orphan, because a check may wait for all its children.
+(
+    # It must outlast a check's `kill 0`.
+    trap '' HUP INT QUIT TERM
+    {
+        # This returns when gms has died.
+        read -r line <&3
+        # Some descendants leave the process group, as `timeout` does.
+        while test $# -gt 0; do
+            for list in /proc/$1/task/*/children; do
+                children=
+                read -r children < "$list"
+                set -- "$@" $children
+            done
+            kill -KILL $1
+            shift
+        done
+        kill -KILL 0
+    } &
+) > /dev/null 2>&1
+exec 3<&-
+set --
+eval "unset GMS_CHECK_SCRIPT GMS_CHECK_TEXT; $GMS_CHECK_TEXT"
+"#;
 
 /// Owns the thread that runs the checks. It has none without `--health-cmd`, or once it is stopped.
 pub(in crate::daemon) struct Checker(Option<CheckThread>);
@@ -137,7 +164,8 @@ async fn keep_checking(
 
 async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", WATCHED, "gms-check", text]).envs(inherited::lost_variables());
+    command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
+    command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);
     // These variables keep the check from being killed as a leftover of the job's program.
     command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
