@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 
 use super::guard::{self, Awaited};
@@ -22,11 +23,19 @@ pub(crate) struct Hook<'a> {
     pub(crate) timeout: Duration,
     /// What a piped stdin gets. Without it, the pipe stays open until the hook has ended.
     pub(crate) input: Option<&'a str>,
-    /// Whether its process group ends with it. Others may go on, as `sendmail` delivers in the background.
-    pub(crate) kills_leftovers: bool,
+    pub(crate) leftovers: Leftovers,
 }
 
-#[derive(Debug)]
+/// What becomes of a hook's process group when the hook has exited.
+#[derive(Clone)]
+pub(crate) enum Leftovers {
+    /// It may go on, as `sendmail` delivers in the background.
+    Keep,
+    /// It is killed. The channel gets the number of processes that died of that.
+    Kill(UnboundedSender<usize>),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Failed {
     /// Continues a sentence that begins with the hook's name.
     pub(crate) why: String,
@@ -94,7 +103,7 @@ impl Hook<'_> {
     /// Returns `None` after the timeout.
     async fn exit_code(&self, command: &mut Command, printed: &mut Printed) -> std::io::Result<Option<i32>> {
         guard::keep_reaping();
-        let mut running = Running { process: None, stdin: None, kills_leftovers: self.kills_leftovers };
+        let mut running = Running { process: None, stdin: None, leftovers: self.leftovers.clone() };
         let (child, _) = running.process.insert(Awaited::spawn(command)?);
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
@@ -136,21 +145,20 @@ struct Running {
     process: Option<(Child, Awaited)>,
     /// Kept open until after the kill. Closing it may end the hook before its descendants are found.
     stdin: Option<ChildStdin>,
-    kills_leftovers: bool,
+    leftovers: Leftovers,
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         let Some((mut child, awaited)) = self.process.take() else { return };
         let group = awaited.0;
-        let kills_leftovers = self.kills_leftovers;
-        if kills_leftovers {
-            awaited.include_group();
-        }
-        if child.id().is_some() {
+        let has_exited = child.id().is_none();
+        let leftovers = self.leftovers.clone();
+        if !has_exited {
             guard::kill_hook(group);
         }
-        if kills_leftovers {
+        if matches!(leftovers, Leftovers::Kill(_)) {
+            awaited.include_group();
             let _ = kill_process_group(group, Signal::KILL);
         }
         // At the end of the process there is no runtime.
@@ -158,18 +166,30 @@ impl Drop for Running {
         // A process that hangs must hold up nothing.
         runtime.spawn(async move {
             let _ = child.wait().await;
-            if kills_leftovers {
-                reap_group(group).await;
+            if let Leftovers::Kill(counts) = leftovers {
+                let killed = reap_group(group).await;
+                if has_exited {
+                    let _ = counts.send(killed);
+                }
             }
             drop(awaited);
         });
     }
 }
 
-async fn reap_group(group: Pid) {
-    while let Ok(reaped) = waitpgid(group, WaitOptions::NOHANG) {
-        if reaped.is_none() {
-            sleep(REAP_AGAIN).await;
+/// Reaps the adopted processes of a group, and returns how many of them SIGKILL has ended.
+///
+/// That leaves out a helper which the hook itself has told to end, even if it was still there at the kill.
+async fn reap_group(group: Pid) -> usize {
+    let mut killed = 0;
+    loop {
+        match waitpgid(group, WaitOptions::NOHANG) {
+            Ok(Some((_, status))) if status.terminating_signal() == Some(Signal::KILL.as_raw()) => {
+                killed += 1
+            }
+            Ok(Some(_)) => {}
+            Ok(None) => sleep(REAP_AGAIN).await,
+            Err(_) => return killed,
         }
     }
 }

@@ -1,7 +1,8 @@
 //! `--health-cmd`: runs the health check of a job or of a member, and reports each new verdict.
 //!
 //! The first check decides alone, and a service that is still coming up fails it. So that failure becomes a
-//! warning only after as many checks as it takes to fail a running service.
+//! warning only after as many checks as it takes to fail a running service. While checks keep failing,
+//! the log follows their reason, at a bounded rate.
 
 use std::convert::Infallible;
 use std::io;
@@ -10,16 +11,22 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use gms_core::worker::{Input, JobId, JobInput};
+use gms_core::{Timestamp, clock};
 use tokio::process::Command;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::Inputs;
 use super::job::Job;
 use super::thread::on_own_thread;
 use crate::args::HealthArgs;
-use crate::daemon::hook::{Failed, Hook};
+use crate::daemon::hook::{Failed, Hook, Leftovers};
 use crate::daemon::{executable, inherited};
+
+/// The least time until a failing check is logged again, if it ends in another way.
+const NEW_ENDING_AFTER: Duration = Duration::from_secs(5);
+/// The same if only its output differs. Many checks print a time, and so never say the same twice.
+const NEW_OUTPUT_AFTER: Duration = Duration::from_secs(60);
 
 /// The shell script that runs a check.
 ///
@@ -70,13 +77,18 @@ pub(in crate::daemon) struct Subject {
     pub(in crate::daemon) passing: &'static str,
     /// The effect of a failed check.
     pub(in crate::daemon) failing: &'static str,
+    /// The same if it has failed before, for another reason.
+    pub(in crate::daemon) still_failing: &'static str,
 }
 
 impl Subject {
+    fn role(&self) -> Option<&str> {
+        self.is_job.then_some(self.name.as_str())
+    }
+
     /// Only the log gets a check's output, which may hold secrets.
-    fn log(&self, result: &Result<(), Failed>, is_starting: bool) {
-        let role = self.is_job.then_some(self.name.as_str());
-        let effect = self.failing;
+    fn log(&self, result: &Result<(), Failed>, effect: &str, is_starting: bool) {
+        let role = self.role();
         match result {
             Ok(()) => tracing::info!(role, "{}", self.passing),
             Err(Failed { why, stdout, stderr, .. }) if is_starting => {
@@ -98,13 +110,14 @@ impl Checker {
             is_job: true,
             passing: "the health check passes: this host is a candidate",
             failing: "this host is no candidate",
+            still_failing: "this host is still no candidate",
         };
         Self::spawn(subject, command, args, move |result| {
             drop(inputs.send(Input::Job(id, JobInput::Health(result))));
         })
     }
 
-    /// Checks a job or member. Logs the first verdict and each change, and passes them to `tell`.
+    /// Checks a job or member. Logs the first verdict, each change and new reasons, and passes them to `tell`.
     pub(in crate::daemon) fn spawn(
         subject: Subject,
         command: String,
@@ -115,8 +128,10 @@ impl Checker {
         let ended = on_own_thread("gms-health", async move {
             // A client's thread is real-time already, and such a thread passes no nice value on.
             let _ = inherited::set_nice(inherited::nice());
+            let (killed, counts) = mpsc::unbounded_channel();
             tokio::select! {
-                never = keep_checking(&subject, &command, &args, tell) => match never {},
+                never = keep_checking(&subject, &command, &args, killed, tell) => match never {},
+                never = warn_of_killed_work(&subject, counts) => match never {},
                 _ = stopped => {}
             }
         })?;
@@ -136,14 +151,17 @@ async fn keep_checking(
     subject: &Subject,
     command: &str,
     args: &HealthArgs,
+    killed: mpsc::UnboundedSender<usize>,
     tell: impl Fn(Result<(), String>),
 ) -> Infallible {
     let mut verdict = Verdict::default();
+    // There is one for as long as the verdict is "unhealthy".
+    let mut reason: Option<LoggedReason> = None;
     // How many more checks may fail before the start is over.
     let mut patience = args.health_fall;
     loop {
         let next = sleep(args.health_interval);
-        let result = check(&subject.name, command, args.health_timeout).await;
+        let result = check(&subject.name, command, args.health_timeout, killed.clone()).await;
         let needed_in_a_row = if result.is_ok() { args.health_rise } else { args.health_fall };
         let is_new_verdict = verdict.count(result.is_ok(), needed_in_a_row);
         let was_starting = patience > 0;
@@ -152,24 +170,54 @@ async fn keep_checking(
             Err(failed) if failed.is_own_verdict() => patience.saturating_sub(1),
             _ => 0,
         };
-        if is_new_verdict {
-            subject.log(&result, patience > 0);
-            tell(result.map_err(|failed| failed.why));
-        } else if was_starting && patience == 0 {
-            subject.log(&result, false);
+        let now = clock::now();
+        let ends_start = was_starting && patience == 0;
+        let has_new_reason = match (&reason, &result) {
+            (Some(logged), Err(failed)) => logged.is_outdated(now, failed),
+            _ => false,
+        };
+        if is_new_verdict || ends_start || has_new_reason {
+            let effect = if is_new_verdict || was_starting { subject.failing } else { subject.still_failing };
+            subject.log(&result, effect, patience > 0);
+            tell(result.clone().map_err(|failed| failed.why));
+            reason = result.err().map(|failed| LoggedReason { failed, at: now });
         }
         next.await;
     }
 }
 
-async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
+/// Warns at the first check that has left work behind. `counts` says how many processes were killed after each.
+async fn warn_of_killed_work(subject: &Subject, mut counts: mpsc::UnboundedReceiver<usize>) -> Infallible {
+    while let Some(count) = counts.recv().await {
+        // One of them is the watcher.
+        if count > 1 {
+            tracing::warn!(
+                role = subject.role(),
+                "the health check left a process in the background, so gms killed it and its result is lost: \
+                 run it in the foreground, and write >FILE 2>&1 instead of &>FILE"
+            );
+            break;
+        }
+    }
+    // Later counts must not pile up.
+    drop(counts);
+    std::future::pending().await
+}
+
+async fn check(
+    name: &str,
+    text: &str,
+    timeout: Duration,
+    killed: mpsc::UnboundedSender<usize>,
+) -> Result<(), Failed> {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
     command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);
     // These variables keep the check from being killed as a leftover of the job's program.
     command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    Hook { timeout, input: None, kills_leftovers: true }.run(&mut command).await.map_err(|failed| {
+    let hook = Hook { timeout, input: None, leftovers: Leftovers::Kill(killed) };
+    hook.run(&mut command).await.map_err(|failed| {
         let why = if failed.exit_code.is_some()
             && let Some(mistake) = script_mistake(text)
         {
@@ -183,6 +231,20 @@ async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> 
 
 fn script_mistake(command: &str) -> Option<String> {
     executable::script_mistake(&executable::find(Path::new(command.split_whitespace().next()?))?)
+}
+
+/// The last failure in the log.
+struct LoggedReason {
+    failed: Failed,
+    at: Timestamp,
+}
+
+impl LoggedReason {
+    /// Whether it is time to log the `present` failure in its place.
+    fn is_outdated(&self, now: Timestamp, present: &Failed) -> bool {
+        let pause = if present.why == self.failed.why { NEW_OUTPUT_AFTER } else { NEW_ENDING_AFTER };
+        *present != self.failed && now.since(self.at) >= pause
+    }
 }
 
 #[derive(Default)]
@@ -208,6 +270,23 @@ impl Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_reason_waits_for_its_pause() {
+        let failed = |code, stderr: &str| Failed {
+            why: format!("exited with code {code}"),
+            exit_code: Some(code),
+            stdout: None,
+            stderr: Some(stderr.into()),
+        };
+        let logged = LoggedReason { failed: failed(22, "404"), at: Timestamp::from_millis(0) };
+        let first_second = |present: Failed| {
+            (0..1000).find(|second| logged.is_outdated(Timestamp::from_millis(second * 1000), &present))
+        };
+        assert_eq!(first_second(failed(7, "refused")), Some(5));
+        assert_eq!(first_second(failed(22, "503")), Some(60));
+        assert_eq!(first_second(failed(22, "404")), None);
+    }
 
     #[test]
     fn only_checks_in_a_row_change_the_verdict() {

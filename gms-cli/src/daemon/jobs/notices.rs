@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use super::job::Job;
 use super::member::Member;
-use crate::daemon::hook::Hook;
+use crate::daemon::hook::{Hook, Leftovers};
 use crate::schedule::timestamp;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,6 +74,6 @@ pub(super) async fn deliver(
         shell
     };
     command.envs(variables).env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
-    let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), kills_leftovers: false };
+    let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), leftovers: Leftovers::Keep };
     hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))
 }

@@ -47,6 +47,7 @@ pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failur
         is_job: false,
         passing: "the health check passes",
         failing: "this member is marked as failing",
+        still_failing: "this member is still marked as failing",
     };
     let tell = move |result: Result<(), String>| {
         passes.send_replace(result.is_ok());
