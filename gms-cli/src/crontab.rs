@@ -9,7 +9,6 @@
 mod command;
 mod comment;
 mod names;
-pub(crate) mod shell;
 mod times;
 mod variables;
 

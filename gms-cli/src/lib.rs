@@ -22,6 +22,7 @@ mod printable;
 mod remote;
 mod render;
 mod schedule;
+mod shell;
 mod signals;
 mod tools;
 mod trace;

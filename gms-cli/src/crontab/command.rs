@@ -1,6 +1,7 @@
 //! Parses what follows the times in a crontab's line: the user, the command, and its stdin after a `%`.
 
-use super::{BLANKS, first_word, shell};
+use super::{BLANKS, first_word};
+use crate::shell;
 
 pub(super) struct Parts {
     pub(super) user: Option<String>,

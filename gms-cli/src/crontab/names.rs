@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use gms_core::roles::key_hash;
 
-use super::shell::{self, is_among};
 use super::{Entry, Remark};
+use crate::shell::{self, is_among};
 
 /// Commands that only prepare the next one.
 const PREPARATIONS: &str = "cd test [ [[ sleep . source export command which umask set if";

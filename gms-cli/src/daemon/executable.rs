@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::crontab::shell;
+use crate::shell;
 
 /// Commands that need no file.
 const BUILTINS: &str = ". alias builtin case cd command declare echo eval exec exit export false for function getopts \

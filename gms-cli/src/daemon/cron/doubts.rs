@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::crontab::shell::{self, is_among};
 use crate::daemon::jobs::Task;
 use crate::daemon::{executable, outside};
+use crate::shell::{self, is_among};
 
 /// What the crontabs of packages run to look after their own host.
 const HOUSEKEEPING: &str = "cron.hourly cron.daily cron.weekly cron.monthly anacron logrotate e2scrub_all fstrim \
@@ -15,16 +15,7 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     // `masked` hides quoted text, so signs in it are real shell syntax.
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
     let commands: Vec<_> = shell::commands(&masked).collect();
-    let runs = |program| commands.iter().any(|words| words[0] == program);
-    let shell = Path::new(task.entry.variable("SHELL").unwrap_or("/bin/sh"));
-    let is_dash = shell.canonicalize().is_ok_and(|shell| shell.ends_with("dash"));
-    let needs_bash = ["source", "[[", "pushd", "shopt"].into_iter().any(runs)
-        || ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign))
-        || ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it))
-            && !masked.contains("bash");
-    // Without these operators, any remaining `&` starts a background process.
-    let signs = ["&&", ">&", "<&", "|&", "&>"].iter().fold(masked.clone(), |text, it| text.replace(it, " "));
-    let leaves_work = signs.contains('&') && !runs("wait");
+    let is_dash = shell::is_dash(task.entry.variable("SHELL").unwrap_or("/bin/sh"));
     let is_housekeeping =
         |word: &&str| is_among(HOUSEKEEPING, word.trim_end_matches('/').rsplit('/').next().unwrap_or(word));
     let rules = [
@@ -34,11 +25,11 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
              write >FILE 2>&1, or set SHELL=/bin/bash",
         ),
         (
-            is_dash && needs_bash,
+            is_dash && shell::needs_bash(command),
             "the command needs bash, and its shell is dash: set SHELL=/bin/bash above it",
         ),
         (
-            leaves_work && task.entry.options.wait_for_background != Some(true),
+            shell::leaves_work(&masked) && task.entry.options.wait_for_background != Some(true),
             "gms kills what a command leaves in the background, after stop-timeout: \
              run it in the foreground, or write # gms: wait-for-background above the line",
         ),

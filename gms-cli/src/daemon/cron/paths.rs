@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
 
-use crate::crontab::{self, shell::is_among};
+use crate::crontab;
+use crate::shell::is_among;
 
 /// The most entries in a folder. `gms cron` lists it twice a second, which must stay cheap.
 const ENTRIES_MAX: usize = 4000;

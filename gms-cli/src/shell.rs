@@ -2,6 +2,8 @@
 //!
 //! Derived names depend on [`masked`] and [`commands`], so their results can't change.
 
+use std::path::Path;
+
 /// Stands for each byte of such text. No line of a crontab has it.
 const MASK: char = '\0';
 
@@ -36,7 +38,7 @@ pub(crate) fn masked(command: &str) -> String {
 }
 
 /// Whether it ends inside quotes or a substitution.
-pub(super) fn is_unfinished(command: &str) -> bool {
+pub(crate) fn is_unfinished(command: &str) -> bool {
     // An appended word is masked only if something is still open.
     masked(&format!("{command} .")).ends_with(MASK)
 }
@@ -52,8 +54,29 @@ pub(crate) fn commands(masked: &str) -> impl Iterator<Item = Vec<&str>> {
     all.filter(|words| words.first().is_some_and(|word| word.parse::<u8>().is_err()))
 }
 
+pub(crate) fn is_dash(shell: &str) -> bool {
+    Path::new(shell).canonicalize().is_ok_and(|shell| shell.ends_with("dash"))
+}
+
+/// Whether it uses a feature of bash that dash lacks, other than `&>`.
+pub(crate) fn needs_bash(command: &str) -> bool {
+    let masked = masked(command);
+    let has_builtin = commands(&masked).any(|words| is_among("source [[ pushd shopt", words[0]));
+    let has_operator = ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign));
+    let has_random = ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it));
+    has_builtin || has_operator || (has_random && !masked.contains("bash"))
+}
+
+/// Whether it starts a process with `&`, and does not wait for it.
+pub(crate) fn leaves_work(masked: &str) -> bool {
+    // Without these operators, any remaining `&` starts a background process.
+    let signs =
+        ["&&", ">&", "<&", "|&", "&>"].iter().fold(masked.to_owned(), |text, it| text.replace(it, " "));
+    signs.contains('&') && !commands(masked).any(|words| words[0] == "wait")
+}
+
 /// Whether `text` is part of the value in a `NAME=VALUE`, also in the script of `sh -c`.
-pub(super) fn is_in_value(command: &str, text: &str) -> bool {
+pub(crate) fn is_in_value(command: &str, text: &str) -> bool {
     let mut start = 0;
     masked(command).split([' ', '\t', ';', '&', '|']).any(|masked| {
         let word = &command[start..start + masked.len()];
