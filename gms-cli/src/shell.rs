@@ -61,7 +61,9 @@ pub(crate) fn is_dash(shell: &str) -> bool {
 /// Whether it uses a feature of bash that dash lacks, other than `&>`.
 pub(crate) fn needs_bash(command: &str) -> bool {
     let masked = masked(command);
-    let has_builtin = commands(&masked).any(|words| is_among("source [[ pushd shopt", words[0]));
+    // `[[` may follow an `if`.
+    let has_builtin =
+        commands(&masked).any(|words| is_among("source pushd shopt", words[0]) || words.contains(&"[["));
     let has_operator = ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign));
     let has_random = ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it));
     has_builtin || has_operator || (has_random && !masked.contains("bash"))

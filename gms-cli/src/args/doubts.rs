@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 use super::settings::Settings;
-use super::values;
+use super::{checks, values};
 use crate::schedule;
 
 /// Checks the flags of the chosen subcommand of `root`, wherever their values came from.
@@ -75,14 +75,7 @@ pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> 
 /// Finds settings that `gms run` ignores, although they look like its own. One file serves all commands, so they
 /// are no errors.
 pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
-    // Whether the settings, the command line or the environment has this key.
-    let has = |key: &str| {
-        // clap panics when asked for a flag that this command lacks.
-        let source = matches.ids().find(|id| *id == key).and_then(|_| matches.value_source(key));
-        settings.has(&key.replace('_', "-"))
-            || source == Some(ValueSource::CommandLine)
-            || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
-    };
+    let has = |key: &str| is_given(settings, matches, key);
     let mut doubts = Vec::new();
     // `key` belongs to another `command`. The user probably meant `own`, the equivalent setting of `gms run`.
     let mut warn_if_mixed_up = |key: &str, command: &str, own: &str| {
@@ -107,6 +100,31 @@ pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String
         details.iter().for_each(|key| warn_if_mixed_up(key, "lead", &format!("member_{key}")));
     }
     doubts
+}
+
+/// Whether the only health check is that of `gms lead`, which was probably meant for the member.
+pub(crate) fn is_check_ignored(settings: &Settings, matches: &ArgMatches) -> bool {
+    is_given(settings, matches, "health_cmd") && !is_given(settings, matches, "member_health_cmd")
+}
+
+/// Whether the settings, the command line or the environment has this key.
+fn is_given(settings: &Settings, matches: &ArgMatches, key: &str) -> bool {
+    // clap panics when asked for a flag that this command lacks.
+    let source = matches.ids().find(|id| *id == key).and_then(|_| matches.value_source(key));
+    settings.has(&key.replace('_', "-"))
+        || source == Some(ValueSource::CommandLine)
+        || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
+}
+
+/// Reads the health checks. `own_line` is the command line of the `gms` that runs them, if it is known.
+pub(crate) fn of_checks(matches: &ArgMatches, own_line: Option<&str>) -> Vec<String> {
+    let value = |id: &str| matches.try_get_raw(id).ok()??.next()?.to_str();
+    // With `--at`, another process is the member. An `at` from elsewhere is only for `gms lock`.
+    let is_client = value("at").is_some() && matches.value_source("at") == Some(ValueSource::CommandLine);
+    let keys = if is_client { &["health_cmd"][..] } else { &["health_cmd", "member_health_cmd"] };
+    let of_key =
+        |key: &&str| Some(checks::doubts(value(key)?, own_line, &format!("GMS_{}", key.to_uppercase())));
+    keys.iter().filter_map(of_key).flatten().collect()
 }
 
 /// Checks a duration or a schedule for a unit of months, and for a misleading cron step (`*/N`).

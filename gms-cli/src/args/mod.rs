@@ -1,5 +1,6 @@
 //! The command line: commands, flags and environment variables.
 
+pub(crate) mod checks;
 mod client;
 mod config;
 mod cron;
@@ -95,9 +96,18 @@ impl Cli {
         warnings.extend(misspelt);
         warnings.extend(doubts::of_flags(&command, &matches));
         warnings.extend(timeout::doubt(&matches));
+        let mut ignores_check = false;
+        if let Some((name @ ("run" | "doctor" | "lead" | "cron"), matches)) = matches.subcommand() {
+            let own_line = Vec::from_iter(args.iter().map(|arg| arg.to_string_lossy())).join(" ");
+            warnings.extend(doubts::of_checks(matches, Some(&own_line)));
+            ignores_check = name != "lead" && doubts::is_check_ignored(&settings, matches);
+        }
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
+        if let Some(member) = cli.command.member_mut() {
+            member.ignores_check = ignores_check;
+        }
         let member = cli.command.member_mut().map(|run| &*run);
         warnings.extend(member.into_iter().flat_map(settings::without_effect));
         let logs_json = member.is_some_and(|run| run.outside.log_format == LogFormat::Json);

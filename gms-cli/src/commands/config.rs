@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
-use clap::{Arg, Command, FromArgMatches as _};
+use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 use gms_text::{escape, excerpt};
 
 use crate::args::environment::{blame_usage, without_empty_variables};
@@ -29,8 +29,8 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files } if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
             let sources = settings.sources(file);
-            check_settings(&sources, settings, *skip_files, true)?;
-            output::line(&format!("{sources} is correct"))?;
+            let caveat = check_settings(&sources, settings, *skip_files, true)?;
+            output::line(&verdict(&sources, caveat))?;
         }
         ConfigCommand::Show(ConfigFileArgs { file: None }) if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
@@ -39,8 +39,8 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         }
         ConfigCommand::Check { which: ConfigFileArgs { file }, skip_files } => {
             let file = file.clone().or_else(named_file).unwrap_or_else(|| PathBuf::from(USUAL_FILE));
-            check(&file, *skip_files)?;
-            output::line(&format!("{} is correct", file.display()))?;
+            let caveat = check(&file, *skip_files)?;
+            output::line(&verdict(&file.display().to_string(), caveat))?;
         }
         ConfigCommand::Show(ConfigFileArgs { file }) => {
             output::stdout(
@@ -52,13 +52,35 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
+/// A warning about a health check. The verdict repeats it, because a broken check looks like a healthy service.
+#[derive(Clone, Copy, Debug)]
+enum Caveat {
+    Doubtful,
+    IgnoredJobCheck,
+    IgnoredMemberCheck,
+}
+
+fn verdict(sources: &str, caveat: Option<Caveat>) -> String {
+    let but = match caveat {
+        None => "",
+        Some(Caveat::Doubtful) => ", but its health check may not follow the service: see the warning",
+        Some(Caveat::IgnoredJobCheck) => {
+            ", but gms run ignores health_cmd: for the member's check, set member_health_cmd"
+        }
+        Some(Caveat::IgnoredMemberCheck) => {
+            ", but a job ignores GMS_MEMBER_HEALTH_CMD: for the job's check, set GMS_HEALTH_CMD"
+        }
+    };
+    format!("{sources} is correct{but}")
+}
+
 /// The file that `gms run` would read in place of `gms.toml`.
 fn named_file() -> Option<PathBuf> {
     std::env::var_os("GMS_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
 /// Refuses a file with any mistake, even one that a member only warns about.
-fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
+fn check(file: &Path, skip_files: bool) -> Result<Option<Caveat>, Failure> {
     // A pipe can be read only once, so it counts as `gms.toml`.
     let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT));
     if let Some(bytes) = read.ok().filter(|bytes| job_file::is_one(bytes)) {
@@ -81,7 +103,12 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
 
 /// Fails with all mistakes, and warns of doubtful values. `file` names the settings' sources in messages.
 /// `skip_files` omits checks that depend on this host. `is_service` means that the packaged unit uses them.
-fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
+fn check_settings(
+    file: &str,
+    settings: Settings,
+    skip_files: bool,
+    is_service: bool,
+) -> Result<Option<Caveat>, Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
     let mut all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
@@ -91,6 +118,7 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
     let doubts =
         [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
     doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
+    let caveat = warn_of_checks(file, &settings, &matches);
     let mut wrong = without_effect(&args);
     let warn_incomplete = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))
@@ -142,7 +170,17 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
     }
     let mut mistakes = settings.mistakes;
     mistakes.extend(wrong.iter().map(|it| in_file(it)));
-    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+    if mistakes.is_empty() { Ok(caveat) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+}
+
+fn warn_of_checks(file: &str, settings: &Settings, matches: &ArgMatches) -> Option<Caveat> {
+    let warnings = doubts::of_checks(matches, None);
+    warnings.iter().for_each(|warning| output::warn(&format!("{file}: {warning}")));
+    if doubts::is_check_ignored(settings, matches) {
+        Some(Caveat::IgnoredJobCheck)
+    } else {
+        (!warnings.is_empty()).then_some(Caveat::Doubtful)
+    }
 }
 
 /// Each setting with its value, and who set it.

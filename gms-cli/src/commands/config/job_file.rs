@@ -9,6 +9,7 @@ use std::path::Path;
 
 use gms_text::{decode, excerpt};
 
+use super::Caveat;
 use crate::args::{self, environment, settings};
 use crate::daemon::outside;
 use crate::environment_file::assignments;
@@ -17,6 +18,8 @@ use crate::output;
 
 /// The variable with the job's shell command.
 const COMMAND: &str = "COMMAND";
+/// The variable with its health check.
+const CHECK: &str = "GMS_HEALTH_CMD";
 
 /// Whether this text is a job's environment file, rather than a `gms.toml`, whose keys are in lower case.
 pub(super) fn is_one(bytes: &[u8]) -> bool {
@@ -25,7 +28,7 @@ pub(super) fn is_one(bytes: &[u8]) -> bool {
     lines.any(|line| line.starts_with("GMS_") || line.starts_with(COMMAND))
 }
 
-pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure> {
     let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
     let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
     for (line, name, value) in assignments(bytes) {
@@ -61,7 +64,15 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     {
         output::warn(&format!("{}, line {line}: {warning}", file.display()));
     }
-    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+    let caveat = match value(CHECK) {
+        Some(check) => {
+            let doubts = args::checks::doubts(&check, None, CHECK);
+            doubts.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
+            (!doubts.is_empty()).then_some(Caveat::Doubtful)
+        }
+        None => value("GMS_MEMBER_HEALTH_CMD").map(|_| Caveat::IgnoredMemberCheck),
+    };
+    if mistakes.is_empty() { Ok(caveat) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
 /// Returns what is wrong with one assignment, such as a misspelled name or an invalid value.

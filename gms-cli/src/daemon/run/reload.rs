@@ -20,6 +20,8 @@ pub(super) struct Files {
     secrets: Option<Secrets>,
     /// `gms.toml`, and what it said at the start.
     settings: Option<(PathBuf, Settings)>,
+    /// The remarks on the settings in use, which no reload changes.
+    lasting: Remarks,
 }
 
 impl Files {
@@ -27,12 +29,20 @@ impl Files {
         // A pipe can't be read again.
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
         let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
-        Self { secrets, settings }
+        let mut lasting = Remarks::default();
+        if args.ignores_check {
+            let what = "This member has no health check: it ignores health_cmd, which is for gms lead.";
+            let next =
+                "if that check is for the member, rename it to member_health_cmd (GMS_MEMBER_HEALTH_CMD)";
+            lasting.notes.push(warning("check_ignored", what, next));
+        }
+        Self { secrets, settings, lasting }
     }
 
     /// Reads them at each SIGHUP. The channel has the remarks on the last time.
     pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Sender<Remarks> {
-        let (files, remarks) = (Arc::new(self), watch::Sender::default());
+        let remarks = watch::Sender::new(self.lasting.clone());
+        let files = Arc::new(self);
         let sender = remarks.clone();
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
@@ -49,7 +59,8 @@ impl Files {
     }
 
     fn reload(&self) -> Remarks {
-        let (mut refusals, mut remarks) = (Vec::new(), Remarks::default());
+        let mut refusals = Vec::new();
+        let mut remarks = self.lasting.clone();
         match &self.secrets {
             Some(secrets) => refusals.extend(secrets.reload().err()),
             None => {

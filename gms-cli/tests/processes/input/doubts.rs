@@ -24,6 +24,41 @@ fn a_doubtful_setting_gets_only_a_warning() {
 }
 
 #[test]
+fn an_ignored_check_is_in_verdict_and_status() {
+    let folder = Folder::new();
+    folder.write("job.conf", "COMMAND=true\nGMS_MEMBER_HEALTH_CMD=false");
+    folder.says("config check job.conf", 0, "is correct, but a job ignores GMS_MEMBER_HEALTH_CMD");
+    folder.write("gms.toml", "health_cmd = 'false'");
+    folder.says("config check", 0, "gms.toml is correct, but gms run ignores health_cmd");
+    let member = folder.member("--member-timeout 1s");
+    eventually(&mut ask(&member, "status"), 0, "it ignores health_cmd");
+
+    // A reload replaces the other notes.
+    folder.write("gms.toml", "member_health_cmd = 'false'");
+    member.signal(Signal::HUP);
+    assert_has(&eventually(&mut ask(&member, "status"), 0, "A reload does not"), &["it ignores health_cmd"]);
+}
+
+#[test]
+fn a_check_that_cannot_fail_gets_a_warning() {
+    let folder = Folder::new();
+    for (file, text) in [
+        ("gms.toml", "member_health_cmd = 'false &'"),
+        ("gms.toml", "member_health_cmd = 'true'\nhealth_cmd = 'false &'"),
+        ("job.conf", "COMMAND=true\nGMS_HEALTH_CMD='false &'"),
+    ] {
+        folder.write(file, text);
+        let said =
+            folder.says(&format!("config check {file}"), 0, "is correct, but its health check may not");
+        assert_has(&said, &["its exit code is lost"]);
+    }
+    let mut as_flag = folder.command(RUN);
+    Member::spawn("a", as_flag.args(["--health-cmd", "pgrep -f shop.py"])).wait_log("GMS_MEMBER_HEALTH_CMD");
+    let mut as_variable = folder.command(&format!("{RUN} --tag service=shop"));
+    Member::spawn("a", as_variable.env("GMS_MEMBER_HEALTH_CMD", "pgrep -f shop")).wait_log("as with pidof");
+}
+
+#[test]
 fn deliberate_settings_get_no_warning() {
     let folder = Folder::new();
     for text in [
