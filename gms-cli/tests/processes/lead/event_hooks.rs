@@ -1,4 +1,4 @@
-//! Which ends of an `--on-event` program are problems, and which are only notes.
+//! Which ends of an `--on-event` program are problems, and which are only notes. And which signals reach hooks.
 
 use super::*;
 use crate::advice::follow;
@@ -42,4 +42,72 @@ fn a_hook_that_cannot_start_is_a_problem() {
             host.expect(&format!("{repair}; gms tag set hook=mended"), 0, "")
         });
     }
+}
+
+#[test]
+fn a_hook_that_kills_its_group_spares_gms() {
+    let host = Host::start();
+    host.crontab("tab", "MAILTO=ops\n@every 1s echo output");
+    let commands = [
+        format!("gms run {} --on-event ./hook", host.member_flags("b")),
+        "gms members --watch --resync 100ms -- ./hook".into(),
+        "gms cron tab --at $GMS_AT --sendmail ./hook".into(),
+    ];
+    // A signal would have reached `gms` before the line is written.
+    host.write_script("hook", &format!("#!/bin/sh\ntrap '' TERM; kill 0; echo >> {}", host.file("runs")));
+    for command in commands {
+        host.write("runs", "");
+        host.write("log", "");
+        let mut gms = host.spawn(&command);
+        wait_until("the hook has run three times", || host.read("runs").lines().count() >= 3);
+        assert!(gms.0.try_wait().unwrap().is_none(), "{command}");
+        assert!(!host.read("log").contains("leaving; another signal"), "{command}");
+        gms.end_by(Signal::TERM);
+    }
+}
+
+#[test]
+#[ignore = "needs the program script"]
+fn a_hook_has_the_terminal() {
+    gms_lab::require(&["script", "-qec", "true", "/dev/null"]);
+    side_by_side([true, false], |is_member| {
+        let host = Host::start();
+        // `gms` kills a hook as it ends. It can't find this orphan, so only the terminal can tell it.
+        host.write("listen", format!("trap 'echo INT >> got; exit' INT; trap '' HUP; GMS_TOKEN=0; {WORK}"));
+        let ask = "read line < /dev/tty; echo $line >> got; (env --default-signal sh listen &)";
+        host.write_script("ask", &format!("#!/bin/sh\n{ask}; echo > orphaned; sleep 1000"));
+        let command = if is_member {
+            format!("gms run {} --on-event ./ask", host.member_flags("b"))
+        } else {
+            "gms members --watch -- ./ask".into()
+        };
+        let mut terminal = host.spawn(&format!("script -qec 'exec {command}' /dev/null"));
+        let mut keys = terminal.0.stdin.take().unwrap();
+        keys.write_all(b"yes\n").unwrap();
+        host.program(0);
+        host.wait_for("orphaned", "\n");
+        keys.write_all(b"\x03").unwrap();
+        host.wait_for("got", "yes\nINT\n");
+        assert_eq!(terminal.ended().code(), Some(0));
+    });
+}
+
+#[test]
+fn the_end_of_a_run_spares_a_hook() {
+    let host = Host::start();
+    // Neither its age nor its environment tells this hook from the program.
+    let work = "echo $$ > pid; while test -e go; do sleep 1; done";
+    host.write_script(
+        "hook",
+        &format!("#!/bin/sh\ntest -e starts || exit 0; exec env -i /bin/sh -c '{work}'"),
+    );
+    let lead = host.spawn(&format!(r#"{} --on-event ./hook -- sh -c "$WORK""#, host.lead_as_member("b")));
+    host.program(0);
+    host.expect("gms tag set a=b", 0, "");
+    host.wait_for("pid", "\n");
+    let hook = pid(host.read("pid").trim());
+    let [_, outer, _] = guardians(&lead);
+    send_signal(outer, Signal::KILL).unwrap();
+    host.program(1);
+    assert!(is_running(hook));
 }

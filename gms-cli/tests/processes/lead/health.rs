@@ -1,4 +1,4 @@
-//! Health checks and priorities choose the host.
+//! Health checks and priorities choose the host. A check follows its service, and leaves nothing behind.
 
 use super::*;
 
@@ -56,10 +56,111 @@ fn a_hanging_check_fails_and_leaves_nothing() {
 #[test]
 fn a_hanging_check_dies_with_gms() {
     both_ways(|host, lead| {
-        let flags = r#"--health-cmd 'GMS_TOKEN=0 sh -c "$WORK" & wait' --health-timeout 1h"#;
-        let job = host.spawn(&format!("{} {flags} -- true", lead("b")));
-        let (check, _) = host.program(0);
+        // One process stays in the check's group, and one leaves it.
+        let check =
+            r#"trap : TERM; kill 0; export GMS_TOKEN=0; (sh -c "$WORK" &); setsid sh -c "$WORK" & wait"#;
+        let job = host.spawn(&format!("{} --health-cmd '{check}' --health-timeout 1h -- true", lead("b")));
+        let processes = [0, 1].map(|nth| host.program(nth).0);
         job.signal(Signal::KILL);
-        expect_end(check);
+        processes.into_iter().for_each(expect_end);
+    });
+}
+
+/// Runs a test with the check of a member, and with that of a job. The check comes from a file.
+fn with_each_check(check: &str, flags: &str, test: impl Fn(&Host) + Sync) {
+    side_by_side([true, false], |is_of_member| {
+        let host = Host::start();
+        let (key, command) = if is_of_member {
+            ("member_health_cmd", format!("gms run {} {flags}", host.member_flags("b")))
+        } else {
+            ("health_cmd", format!("gms lead x --at $GMS_AT {flags} -- sh -c \"$WORK\""))
+        };
+        host.write("gms.toml", format!("{key} = '''{check}'''"));
+        let _gms = host.spawn(&command);
+        test(&host);
+    });
+}
+
+fn wait_for_checks(host: &Host, count: usize) {
+    wait_until("enough checks have run", || host.read("checks").lines().count() >= count);
+}
+
+#[test]
+fn no_command_line_shows_the_check() {
+    let needle = format!("needle-{}", std::process::id());
+    let check = format!("cat /proc/[0-9]*/cmdline > seen; echo {needle} >> checks");
+    with_each_check(&check, "--health-interval 1h", |host| {
+        wait_for_checks(host, 1);
+        let seen = String::from_utf8_lossy(&fs::read(host.file("seen")).unwrap()).into_owned();
+        assert!(seen.contains("--health-interval"), "the check sees command lines");
+        assert!(!seen.contains(&needle));
+    });
+}
+
+#[test]
+fn an_orphan_is_adopted_and_reaped_at_once() {
+    let host = Host::start();
+    // The script waits for the orphan to leave its process group, and runs only once.
+    let detach = r#"mkdir once || exit 0; mkfifo once/left
+        (GMS_TOKEN=0 setsid sh -c "echo > once/left; $WORK" > /dev/null 2>&1 &); read line < once/left"#;
+    host.write_script("detach", &format!("#!/bin/sh\n{detach}"));
+    let commands = [
+        format!("gms run {} --health-cmd ./detach --health-interval 1h", host.member_flags("b")),
+        format!("gms run {} --on-event ./detach", host.member_flags("c")),
+        "gms members --watch -- ./detach".into(),
+    ];
+    for (nth, command) in commands.iter().enumerate() {
+        host.expect("rm -rf once; touch go", 0, "");
+        let mut gms = host.spawn(command);
+        let status = format!("/proc/{}/status", host.program(nth).0);
+        let parent = format!("PPid:\t{}\n", gms.pid());
+        wait_until("gms adopts it", || fs::read_to_string(&status).unwrap().contains(&parent));
+        host.expect("rm go", 0, "");
+        wait_until("not even a zombie is left", || !Path::new(&status).exists());
+        gms.end_by(Signal::TERM);
+    }
+}
+
+#[test]
+fn reaping_takes_no_exit_code_of_a_check() {
+    let check = "echo >> checks; setsid sh -c 'true & true & true &'";
+    with_each_check(check, "--health-interval 1ms --health-timeout 1h", |host| {
+        wait_for_checks(host, 100);
+        let log = host.read("log");
+        let verdicts = Vec::from_iter(log.lines().filter(|line| line.contains("the health check ")));
+        assert!(matches!(verdicts[..], [only] if only.contains("passes")), "{log}");
+    });
+}
+
+#[test]
+fn the_log_follows_the_reason() {
+    let check = "test -e up || { echo refused; exit 7; }; echo missing; exit 22";
+    with_each_check(check, "--health-interval 100ms", |host| {
+        host.wait_for("log", "exited with code 7");
+        host.write("up", "");
+        host.wait_for("log", r#"stdout="missing""#);
+        let log = host.read("log");
+        assert_eq!(log.matches("stdout=").count(), 2, "{log}");
+        if log.contains("still no candidate") {
+            let status = host.expect("gms status", 1, "exited with code 22");
+            assert!(!status.contains("missing"), "{status}");
+        } else {
+            assert_has(&log, &["code 22: this member is still marked as failing"]);
+        }
+    });
+}
+
+#[test]
+fn killed_work_gets_one_warning() {
+    // Until `leak` exists, the check ends its own helper, and does not wait for that.
+    let check = "sleep 1000 & test -e leak || kill $!; echo >> checks";
+    with_each_check(check, "--health-interval 20ms", |host| {
+        let warnings = || host.read("log").matches("left a process in the background").count();
+        wait_for_checks(host, 10);
+        assert_eq!(warnings(), 0);
+        host.write("leak", "");
+        wait_until("gms warns", || warnings() > 0);
+        wait_for_checks(host, host.read("checks").lines().count() + 10);
+        assert_eq!(warnings(), 1);
     });
 }
