@@ -9,6 +9,9 @@
 #
 # HAProxy does not say who put a server into maintenance. So the script *parks* a server that it takes out, by
 # giving it port 1. Any other maintenance or drain is an operator's, and the script leaves that server alone.
+#
+# HAProxy's own checks can fail on all slots at once. So the backend may have *fallbacks*: unchecked backup servers
+# whose host is fallback.gms.invalid. The script makes each a copy of the slot with its number.
 set -euf
 slots=
 [ "${1:-}" != --slots ] || { slots=1 && shift; }
@@ -76,13 +79,14 @@ write_state() {
     fi
     # A row always sets a port, so the operator's own servers get none. Column 8 is the current weight, and 9
     # the configured one. The columns after 20 set TLS, and the addresses and ports of checks and agents.
-    store "$(echo "$table" | awk 'NR == 1; $18 == "gms.invalid" { $8 = $9; print }' | cut -d ' ' -f 1-20)"
+    store "$(echo "$table" | awk 'NR == 1; $18 ~ /^(fallback\.)?gms\.invalid$/ { $8 = $9; print }' |
+        cut -d ' ' -f 1-20)"
 }
 
 # Warns if HAProxy looks up gms.invalid, because it then disables the slots. The table does not show that.
 check_resolvers() {
     # This command changes nothing, and HAProxy accepts it only for a server with resolvers.
-    case $(awk 'NR > 1 { print "set server", $2 "/" $4, "fqdn gms.invalid" }' "$file" | ask) in
+    case $(awk 'NR > 1 { print "set server", $2 "/" $4, "fqdn", $18 }' "$file" | ask) in
     *'no need to change'*)
         echo "backend $backend: HAProxy disables slots that have \"resolvers\": move that option from" \
             "default-server or the template to the servers that need it, and reload HAProxy" >&2 ;;
@@ -108,6 +112,7 @@ plan() {
         return found
     }
     BEGIN { backend = ENVIRON["backend"]; slots = ENVIRON["slots"]; wanted = ENVIRON["wanted"] }
+    $18 == "fallback.gms.invalid" { has_fallbacks = 1 }
     $2 == backend && (slots ? $18 == "gms.invalid" : $4 ~ /^[0-9a-f.:]+:[0-9]+$/) {
         name[++count] = backend "/" $4; ip[count] = $5; address[count] = $5 ":" $19
         # A slot that lost its address to a failed lookup comes back as 0.0.0.0, with its old port.
@@ -116,7 +121,9 @@ plan() {
         open[count] = $7 % 2 == 0 && int($7 / 8) % 2 == 0
         unparked[count] = !open[count] && $19 != 1 && ENVIRON["inherited"] && !has(ENVIRON["inherited"], $4)
         parked[count] += unparked[count]
-        usable += open[count] && $6 != 0 && has(wanted, address[count])
+        down[count] = $6 == 0
+        offered += open[count] && has(wanted, address[count])
+        usable += open[count] && !down[count] && has(wanted, address[count])
         if (!parked[count]) { present[address[count]] = 1; held += !open[count] && !has(wanted, address[count]) }
     }
     END {
@@ -137,7 +144,9 @@ plan() {
             if (has(wanted, address[n])) continue
             lost = has(ENVIRON["GMS_LOST_HOSTS"], ip[n])
             # GMS keeps the list from becoming empty, but all that it names may be down or in maintenance here.
-            if (size && !usable && !lacks && !lost && !parked[n]) continue
+            # If this one is down too, their fallbacks are as good as its own.
+            is_needed = size && !usable && !(has_fallbacks && offered && down[n])
+            if (is_needed && !lacks && !lost && !parked[n]) continue
             if (open[n] || unparked[n])
                 print "set server", name[n], "state maint; set server", name[n], "addr", ip[n], "port 1"
             # A host that drains or leaves finishes its requests. A lost one never will.
@@ -150,6 +159,35 @@ plan() {
     }'
 }
 
+# Prints the commands that make the fallbacks copies of the slots, and "! WHY" if there are too few.
+plan_fallbacks() {
+    echo "$table" | awk '
+    # Only a server that is neither in maintenance nor drained has a target.
+    { target = $7 % 2 == 0 && int($7 / 8) % 2 == 0 && $5 != "0.0.0.0" ? $5 " port " $19 : "" }
+    $18 == "gms.invalid" { wanted[++slots] = target }
+    $18 == "fallback.gms.invalid" { name[++count] = $2 "/" $4; ip[count] = $5; present[count] = target }
+    END {
+        # Fill first, as for the slots.
+        for (n = 1; n <= count; n++) {
+            if (wanted[n] != "" && wanted[n] != present[n])
+                print "set server", name[n], "addr", wanted[n] "; set server", name[n], "state ready"
+        }
+        for (n = 1; n <= count; n++) {
+            if (wanted[n] != "") continue
+            if (present[n] != "") print "set server", name[n], "state maint"
+            if (index(" " ENVIRON["GMS_LOST_HOSTS"] " ", " " ip[n] " ")) print "shutdown sessions server", name[n]
+        }
+        if (count && count < slots)
+            printf "! it has %d slots, but %d fallbacks: make as many of both, and reload HAProxy\n", slots, count
+    }'
+}
+
+# carry_out COMMANDS: sends what a plan has printed, and reads the result.
+carry_out() {
+    answers=$answers$(echo "$1" | sed '/^!/d' | ask)
+    read_table
+}
+
 if [ -z "$slots" ]; then
     write_section
 elif [ -s "$file" ] && [ "$(head -n 1 "$file")" != 1 ]; then
@@ -160,11 +198,16 @@ left=$(plan) answers=
 # The second round takes the slots that the first has freed, and drops servers that now have a successor.
 for _ in 1 2; do
     [ -n "$left" ] || break
-    answers=$(echo "$left" | sed '/^!/d' | ask)
-    read_table
+    answers=
+    carry_out "$left"
     left=$(plan | sed '/^shutdown /d; /^del /d')
 done
 if [ -n "$slots" ]; then
+    copies=$(plan_fallbacks)
+    if [ -n "$copies" ]; then
+        carry_out "$copies"
+        [ -n "$left" ] || left=$(plan_fallbacks | sed '/^shutdown /d')
+    fi
     write_state
     check_resolvers
 fi

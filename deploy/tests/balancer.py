@@ -6,6 +6,7 @@ Hosts 4 to 8 are the backends, and 9 is the balancer. Each check has its own nam
 """
 
 import json
+import os
 import re
 import socket
 import subprocess
@@ -35,12 +36,28 @@ OWN_SETTINGS = """backend web
     http-request deny if { path /admin }
     default-server maxconn 55
 """
+# The recipe up to 0.1.10, which the script must still serve. It has no checks, so its servers need not run.
+OLD_RECIPE = """frontend www
+    bind :80
+    default_backend web
+
+backend web
+    timeout connect 1s
+    option redispatch 1
+    load-server-state-from-file local
+    server-state-file-name /run/haproxy/web.state
+    server-template gms 20 gms.invalid:1 init-addr last,0.0.0.0 disabled
+"""
 # It answers with its host's number, and dies with its requests. /slow waits for the file `finish`.
+# The page / fails while /run/broken exists.
 SERVICE = """
 import os, socket, socketserver, time
 class Handler(socketserver.BaseRequestHandler):
     def handle(self):
-        if b"/slow" in self.request.recv(4096):
+        request = self.request.recv(4096)
+        if request.startswith(b"GET / ") and os.path.exists("/run/broken"):
+            return
+        if b"/slow" in request:
             open("busy", "w").close()
             while not os.path.exists("finish"):
                 time.sleep(0.1)
@@ -94,8 +111,9 @@ def admin(command: str) -> str:
 
 
 def servers(column: str = "status") -> dict[int, str]:
-    """Returns a column of HAProxy's statistics for each host that has a server."""
+    """Returns a column of HAProxy's statistics for each host that has a server. Fallbacks don't count."""
     head, *rows = (line.split(",") for line in admin("show stat web 4 -1").strip().split("\n"))
+    rows = [it for it in rows if not it[head.index("svname")].startswith("fallback")]
     found = ((re.search(r"(\d)\]?:8080", row[head.index("addr")]), row) for row in rows)
     return {int(host[1]): row[head.index(column)] for host, row in found if host}
 
@@ -108,11 +126,11 @@ def set_state(host: int, state: str) -> None:
     assert not admin(f"set server web/{servers('svname')[host]} state {state}").strip()
 
 
-def start_haproxy(config: str) -> None:
+def start_haproxy(config: str, own_settings: str = OWN_SETTINGS) -> None:
     Path("bin/systemctl").write_text(SYSTEMCTL)
     Path("bin/systemctl").chmod(0o755)
     Path("h9/main.cfg").write_text(DEFAULTS)
-    Path("h9/web.cfg").write_text(config.replace("\nbackend web\n", f"\n{OWN_SETTINGS}"))
+    Path("h9/web.cfg").write_text(config.replace("\nbackend web\n", f"\n{own_settings}"))
     start_unit(9, "haproxy", "haproxy -W -n 1000 -f main.cfg -f web.cfg 2>>haproxy.log")
     until("HAProxy", lambda: "Pid" in admin("show info"))
 
@@ -200,7 +218,7 @@ def planned_work(join: str, others: tuple[int, ...]) -> None:
         assert servers()[8] == "MAINT" and "8" not in site.answers[since:]
 
     for n in BACKENDS:
-        run_with_drain(block("gms drain", GUIDE), n)
+        run_with_drain(block("gms undrain", GUIDE), n)
     expect("after the deploys")
     for n in BACKENDS + others:
         run(block("restart gms", GUIDE), n)
@@ -338,7 +356,7 @@ def respects_the_operator(arguments: str) -> None:
 
 def slots() -> None:
     make_hosts(9)
-    start_haproxy(blocks(GUIDE, "haproxy")[0].replace("gms 20", "gms 4") + "    balance source\n")
+    start_haproxy(OLD_RECIPE.replace("gms 20", "gms 4") + "    balance source\n")
     arguments = "--slots web haproxy/web.state"
     respects_the_operator(arguments)
     assert "has 4 slots, but needs 5" in apply(arguments, BACKENDS) and len(in_use()) == 4
@@ -346,10 +364,54 @@ def slots() -> None:
     assert "no state file" in apply("--slots web h9/web.cfg", BACKENDS)
 
 
+def fallbacks() -> None:
+    """HAProxy's own checks fail on all servers. Requests still reach exactly those that should serve."""
+    make_hosts(9)
+    recipe, arguments = blocks(GUIDE, "haproxy")[0], "--slots web haproxy/web.state"
+    start_haproxy(recipe)
+    Path("service.py").write_text(SERVICE)
+    for n in BACKENDS:
+        start_unit(n, "web", "python3 /run/service.py")
+
+    def answering() -> set[str]:
+        return {get("/page") for _ in range(2 * len(BACKENDS))}
+
+    def expect(listed: Iterable[int], hosts: str) -> None:
+        assert not apply(arguments, listed)
+        until("all checks to fail", lambda: not in_use())
+        assert answering() == set(hosts), admin("show servers state web")
+
+    assert not apply(arguments, BACKENDS)
+    until("all services", lambda: answering() == set("45678"))
+    Path("broken").touch()
+    expect(BACKENDS, "45678")
+    expect([4, 5, 6, 7], "4567")
+    set_state(4, "maint")
+    set_state(5, "drain")
+    expect([4, 5, 6, 7], "67")
+    for verb in "reload", "restart":
+        reload(verb)
+        assert answering() == set("67"), admin("show servers state web")
+    expect([4, 5], "67")
+    expect([4, 5, 7], "7")
+
+    slow = ThreadPoolExecutor(1).submit(get, "/slow")
+    until("an open request", Path("h7/busy").exists)
+    os.environ["GMS_LOST_HOSTS"] = "10.0.0.7"
+    expect([8], "8")
+    assert not slow.result(DEADLINE / 2).isdigit()
+
+    Path("h9/web.cfg").write_text(recipe.replace("fallback 20", "fallback 10"))
+    reload()
+    assert "has 20 slots, but 10 fallbacks" in apply(arguments, [8])
+
+
 def edits() -> None:
     """The operator edits the configuration and reloads, while the follower runs."""
     make_hosts(9)
-    guide, state = blocks(GUIDE, "haproxy")[0].replace("gms 20", "gms 2"), Path("haproxy/web.state")
+    # The service below would fail the recipe's check.
+    guide = re.sub(" check inter .*", "", blocks(GUIDE, "haproxy")[0]).replace(" 20 ", " 2 ")
+    state = Path("haproxy/web.state")
     start_haproxy(guide)
     start_unit(9, "gms", "gms run --key gms.key --join 10.0.0.9 --tag service=web,port=8080")
     start_follower()
@@ -363,7 +425,7 @@ def edits() -> None:
     def edit(options: str, rest: str = "") -> None:
         wait_for_follower()
         line = f"default-server {options}\n    server-template"
-        Path("h9/web.cfg").write_text(guide.replace("server-template", line) + rest)
+        Path("h9/web.cfg").write_text(guide.replace("server-template", line, 1) + rest)
         reload()
 
     def columns(server: str, names: str) -> str:
@@ -414,6 +476,7 @@ def edits() -> None:
     edit("weight 1")
     until("the server's return", lambda: in_use() == {9})
     assert {columns(it, "port") for it in ("gms1", "gms2")} == {"1", "8080"}
+    until("its fallback", lambda: "10.0.0.9 2" in {columns(f"fallback{n}", "addr op_state") for n in (1, 2)})
 
 
 def released_arguments() -> None:
@@ -425,4 +488,4 @@ def released_arguments() -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, slots, edits, released_arguments, failures, fixed_seeds, members_only)
+    main(__doc__, slots, fallbacks, edits, released_arguments, failures, fixed_seeds, members_only)
