@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray balancer large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -387,6 +387,14 @@ gray() {
     is_root || { not_here "gray: all" "needs root" && return; }
     release_files
     python_step 20m "gray: all" env AT_ONCE=6 deploy/tests/gray.py "$target"/long/dist/gms-*-linux
+    sed 's/^/     /' "$log"
+}
+
+# The requests that fail behind HAProxy, with the manual's recipe and without GMS.
+balancer() {
+    is_root || { not_here "balancer: all" "needs root" && return; }
+    release_files
+    python_step 20m "balancer: all" deploy/tests/failed_requests.py "$target"/long/dist/gms-*-linux
     sed 's/^/     /' "$log"
 }
 

@@ -23,7 +23,7 @@ HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 RELEASES = [released.variable(it) for it in released.since("0.1.5")]
 # The only variables that reach a scenario. Others could change the members' settings.
-PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", "BESIDE", "KILLS", *RELEASES)
+PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", "BESIDE", "KILLS", "COUNTS", *RELEASES)
 Scenario = TypeVar("Scenario")
 
 
