@@ -369,6 +369,13 @@ fn whoever_holds_connections_without_asking_keeps_nobody_out_and_no_follower_giv
 }
 
 #[test]
+fn the_event_stream_tells_proxies_not_to_buffer() {
+    let running = serve_within(Limits::default(), State::Member, Writes::Anyone);
+    let head = read_until(&mut running.open("GET /v1/events", ""), "\r\n\r\n");
+    assert!(head.contains("\r\nx-accel-buffering: no\r\n"), "{head}");
+}
+
+#[test]
 fn strangers_push_out_only_each_other() {
     let limits = Limits { strangers: 1, request_takes: Duration::from_secs(600), ..Limits::default() };
     let running = serve_within(limits, State::Member, Writes::Bearer("secret".into()));

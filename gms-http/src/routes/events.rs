@@ -77,7 +77,9 @@ pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoR
         Some((event, (app, entry.id, warnings, guards)))
     });
     let stream = stream::iter(greeting).chain(events).map(Ok::<_, Infallible>);
-    Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
+    // Without this header, nginx holds the events back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    Ok((unbuffered, Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE))))
 }
 
 /// Parses `Last-Event-ID`. A bad id is an error, because ignoring it would silently skip events.
