@@ -88,8 +88,8 @@ class Site:
     def names_the_link(self, host: Replica) -> bool:
         return (
             "bad-link" in sh(f"gms members {self.balancer.at} || true")
-            and "loses too many packets" in sh(f"gms why {host} {self.balancer.at}")
-            and "loses too many packets" in Path(f"{self.balancer}.log").read_text()
+            and "misses too many tests" in sh(f"gms why {host} {self.balancer.at}")
+            and "too many missed tests" in Path(f"{self.balancer}.log").read_text()
         )
 
 

@@ -235,7 +235,7 @@ pub struct Member {
     /// if the member that answers is older than 0.1.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet: Option<bool>,
-    /// Set if it is quiet because its link to the member that answers loses too many packets.
+    /// Set if it is quiet because it misses too many tests from the member that answers: packet loss or overload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad_link: Option<bool>,
     /// Whether it serves, or why it does not. Absent if the member that answers is older than 0.1.7.

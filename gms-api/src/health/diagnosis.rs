@@ -191,7 +191,7 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     let mut quiet: Vec<_> =
         members.iter().filter(|it| it.quiet == Some(true)).map(|it| it.name.clone()).collect();
     let bad_links = members.iter().filter(|it| it.bad_link == Some(true)).count();
-    let state = if bad_links == quiet.len() { "quiet, because of packet loss" } else { "quiet" };
+    let state = if bad_links == quiet.len() { "quiet, because of packet loss or overload" } else { "quiet" };
     quiet.sort_unstable();
     match (some(idle), health.quorum.may_lose) {
         (idle, _) if !quiet.is_empty() => {

@@ -300,7 +300,7 @@ fn a_gray_host_is_one_cause() {
     let lossy = ["packet_loss b c", "one_channel a c TCP", "one_channel b c TCP", "member_unreachable c"];
     assert_eq!(causes_with(("loss_in", json!(0.7)), &lossy), ["c loses packets to or from a, b."]);
     let deaf = causes_with(("bad_link", json!(true)), &["member_unreachable c"]);
-    assert_eq!(deaf, ["c loses packets to or from a."]);
+    assert_eq!(deaf, ["c misses too many tests from a: packet loss or overload."]);
     // Mild loss breaks no connection, and a firewall for UDP causes loss itself.
     for (loss, protocol) in [(0.2, "TCP"), (0.7, "UDP")] {
         let [one, other] = ["a", "b"].map(|peer| format!("one_channel {peer} c {protocol}"));

@@ -218,7 +218,7 @@ pub(crate) enum StatusFilter {
     Alive,
     /// It has stopped answering, or has a bad link: an early warning
     Quiet,
-    /// It is quiet because its link loses too many packets
+    /// It is quiet because it misses too many tests: packet loss or overload
     #[value(alias = "bad_link")]
     #[strum(serialize = "bad-link")]
     BadLink,

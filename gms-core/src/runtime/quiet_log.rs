@@ -220,7 +220,7 @@ impl QuietLog {
         if !gray.is_empty() {
             let peers = with_addresses(&gray);
             lines.push(Line::Warn(format!(
-                "{peers} went out of service: the link to this member loses too many packets"
+                "{peers} went out of service after too many missed tests: packet loss or overload"
             )));
         }
         // The last line about a peer that is quiet again must not say that it is back.
@@ -397,8 +397,10 @@ mod tests {
         }
         test.gray = vec![Gray { id: id(2), is_silent: false }];
         test.step(18_000, &[2]);
-        let line =
-            format!("m2 ({}) went out of service: the link to this member loses too many packets", addr(2));
+        let line = format!(
+            "m2 ({}) went out of service after too many missed tests: packet loss or overload",
+            addr(2)
+        );
         assert_eq!(test.step(19_000, &[2]), [line]);
         test.gray[0].is_silent = true;
         assert!(test.step(20_000, &[2]).is_empty() && test.step(25_000, &[2]).is_empty());

@@ -54,7 +54,7 @@ impl Cause {
     const fn words(self) -> (&'static str, &'static str) {
         match self {
             Self::Quiet => ("quiet", "it went quiet"),
-            Self::BadLink => ("bad_link", "its link lost too many packets"),
+            Self::BadLink => ("bad_link", "it missed too many tests (packet loss or overload)"),
             Self::Failing => ("failing", "its health check failed"),
             Self::Unchecked => ("unchecked", "it awaited its first health check"),
             Self::Draining => ("draining", "it was drained"),

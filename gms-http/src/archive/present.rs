@@ -23,7 +23,7 @@ pub(crate) struct Now<'a> {
     pub(crate) doubted_after_ms: Option<u64>,
     /// Whether it should get requests, if it is a member or followers still hold it.
     pub(crate) service: Option<Service>,
-    /// Whether it is quiet because its link loses too many packets.
+    /// Whether it is quiet because it misses too many tests of its link.
     pub(crate) is_gray: bool,
     /// Whether the member that answers has no contact with a majority.
     pub(crate) is_cut_off: bool,
@@ -128,9 +128,10 @@ fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
         Service::Quiet if now.is_gray => {
             let lasting = lasting(memory, name, now);
             let text = format!(
-                "{name} does not serve: it has been quiet{lasting}, because its link loses too many packets."
+                "{name} does not serve: it has been quiet{lasting}, because it misses too many tests: packet loss or overload."
             );
-            return Some(Words::new(text, Some(format!("Check both directions between {name} and {me}."))));
+            let advice = format!("Check the load of {name}, and both directions between it and {me}.");
+            return Some(Words::new(text, Some(advice)));
         }
         Service::Quiet => ("it has been quiet", Some(format!("Look at its host, and at its link to {me}."))),
         Service::Unchecked => ("its health check has had no result", None),

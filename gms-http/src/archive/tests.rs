@@ -319,7 +319,7 @@ fn the_present_hides_the_last_deploy() {
             "bad_link",
             Service::Quiet,
             true,
-            "it has been quiet for 3.0 s, because its link loses too many packets",
+            "it has been quiet for 3.0 s, because it misses too many tests: packet loss or overload",
         ),
     ] {
         let at_us = NOW.at_us - 3_000_000;

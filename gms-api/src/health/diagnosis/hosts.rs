@@ -230,12 +230,14 @@ fn add_gray(host: &String, me: &String, grouping: &mut Grouping<'_>) {
     if grouping.find(&["one_channel"]).iter().any(|it| it.concerns(host) && it.concerns("UDP")) {
         return;
     }
-    let mut peers = peers_of(host, &grouping.find(&["packet_loss", "link_broken"]));
-    // A deaf host's own packets all arrive, so only our link tests show its fault.
-    if peers.is_empty() {
-        peers.insert(me.clone());
+    let peers = peers_of(host, &grouping.find(&["packet_loss", "link_broken"]));
+    let is_loss_seen = !peers.is_empty();
+    let mut words = loses_packets(host, &some(peers.into_iter()));
+    // The packets of a deaf or stalling host all arrive, so only our link tests show its fault.
+    if !is_loss_seen {
+        words.0 = format!("{host} misses too many tests from {me}: packet loss or overload.");
     }
-    grouping.add(loses_packets(host, &some(peers.into_iter())), |it| {
+    grouping.add(words, |it| {
         let is_lost_reply = host == me && it.is(&["member_unreachable"]);
         is_lost_reply || (it.is(&SYMPTOMS) && it.concerns(host))
     });
