@@ -15,8 +15,8 @@ pub use crate::event::search::Search;
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
 pub use crate::followers::serving::{
-    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, check_result, keeps_gray, new_check_result,
-    service_key,
+    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, check_result, drain_change, keeps_gray,
+    new_check_result, new_drain, service_key,
 };
 pub use crate::followers::{Gray, Shown};
 pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};

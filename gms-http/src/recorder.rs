@@ -131,6 +131,7 @@ impl Recorder {
                         changes.gone.retain(|name| !has_followed(name, &former, &change.view));
                     }
                     changes.retagged = convert::retagged(before.as_deref(), &change.view);
+                    convert::add_drains(changes, before.as_deref(), &change.view);
                     changes.jobs =
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }

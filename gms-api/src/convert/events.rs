@@ -9,7 +9,9 @@ use gms_core::event::{
     Subject, ViewChange, advice,
 };
 use gms_core::evidence::{self, Verdict};
-use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, is_outdated, new_check_result, records_apart_from};
+use gms_core::internal::{
+    HEALTH_TAG, UNCHECKED_TAG, is_outdated, new_check_result, new_drain, records_apart_from,
+};
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
 use gms_core::seeds::SeedName;
@@ -194,6 +196,8 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
         jobs: Vec::new(),
         more_jobs: None,
         retagged: Vec::new(),
+        drained: Vec::new(),
+        undrained: Vec::new(),
     }
 }
 
@@ -207,9 +211,22 @@ pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
             member: new.name.clone(),
             tags: new.tags.iter().cloned().collect(),
             check_passes: new_check_result(old, new).filter(|_| has_same_own_tags),
+            drains: new.drains.then_some(true),
         })
     };
     records_apart_from(view, before).filter_map(retagged).collect()
+}
+
+/// Adds the members of `view` that have begun or ended a drain since the view `before`.
+pub fn add_drains(changes: &mut Changes, before: Option<&View>, view: &View) {
+    let Some(before) = before else { return };
+    for new in records_apart_from(view, before) {
+        match before.member(&new.id).and_then(|old| new_drain(old, new)) {
+            Some(true) => changes.drained.push(new.name.clone()),
+            Some(false) => changes.undrained.push(new.name.clone()),
+            None => {}
+        }
+    }
 }
 
 /// The tags of a member, without those of its health check.

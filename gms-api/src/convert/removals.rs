@@ -42,7 +42,14 @@ impl Removals {
         let Some((crashed, names)) = self.0.as_deref() else { return event.into() };
         // Insert `removals` before the first of the fields that follow it, or else before the closing brace. No
         // text can contain these keys, because its quotes would be escaped. A tag can, but only after `retagged`.
-        let keys = [r#","expulsions":"#, r#","jobs":"#, r#","retagged":"#, r#","text":"#];
+        let keys = [
+            r#","expulsions":"#,
+            r#","jobs":"#,
+            r#","retagged":"#,
+            r#","drained":"#,
+            r#","undrained":"#,
+            r#","text":"#,
+        ];
         let next_field = keys.iter().filter_map(|key| event.find(key)).min();
         let (before, after) = event.split_at(next_field.unwrap_or(event.len() - 1));
         let json = serde_json::to_string(&removals(crashed, names)).expect("all keys are text");

@@ -209,7 +209,9 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
-        let failing = status.members.iter().filter(|row| Service::of_check(&row.member) == Service::Failing);
+        // A deploy stops the service of a drained member on purpose.
+        let undrained = status.members.iter().filter(|row| !row.member.drains);
+        let failing = undrained.filter(|row| Service::of_check(&row.member) == Service::Failing);
         let failing = some(failing.map(|row| row.member.name.clone()));
         if !failing.is_empty() {
             let next = "read the member's log there, and repair the service";

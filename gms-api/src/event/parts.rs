@@ -1,5 +1,6 @@
 //! Groups of fields that several events share.
 
+use gms_core::internal::{check_result, drain_change};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -68,6 +69,12 @@ pub struct Changes {
     /// Members whose tags changed. Traces lack it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retagged: Vec<Retagged>,
+    /// Members that began to drain. Traces lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drained: Vec<String>,
+    /// Members that ended their drain. Traces lack it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undrained: Vec<String>,
 }
 
 impl Changes {
@@ -79,6 +86,18 @@ impl Changes {
     /// Whether nobody came or went, no tag changed, and jobs at most started or completed a run.
     pub fn is_routine(&self) -> bool {
         self.has_same_members() && self.retagged.is_empty() && self.jobs.iter().all(JobChange::is_routine)
+    }
+
+    /// Whether a member began or ended a drain.
+    pub const fn has_drains(&self) -> bool {
+        !self.drained.is_empty() || !self.undrained.is_empty()
+    }
+
+    /// Returns the sentences about drains, tags and health checks.
+    pub fn member_sentences(&self) -> impl Iterator<Item = String> {
+        let drained = self.drained.iter().map(|name| drain_change(name, true));
+        let undrained = self.undrained.iter().map(|name| drain_change(name, false));
+        drained.chain(undrained).chain(self.retagged.iter().map(ToString::to_string))
     }
 
     /// Returns the first sentences about jobs, and then one that counts the rest.
@@ -117,12 +136,15 @@ pub struct Retagged {
     /// Whether its health check passes. Present if that result is the only change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_passes: Option<bool>,
+    /// Set if it drains, so that a failed check is no fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drains: Option<bool>,
 }
 
 impl std::fmt::Display for Retagged {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if let Some(passes) = self.check_passes {
-            return f.write_str(&gms_core::internal::check_result(&self.member, passes));
+            return f.write_str(&check_result(&self.member, passes, self.drains == Some(true)));
         }
         write!(f, "{} now has {} tags", self.member, if self.tags.is_empty() { "no" } else { "the" })?;
         self.tags.iter().try_for_each(|(key, value)| write!(f, " {key}={value}"))

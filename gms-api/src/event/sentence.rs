@@ -114,8 +114,7 @@ fn acquired(Turn { role, token }: &Turn) -> String {
 }
 
 fn installed(view: &ViewSummary, changes: &Changes) -> String {
-    let tags = changes.retagged.iter().map(ToString::to_string);
-    let news = tags.chain(changes.job_sentences()).collect::<Vec<_>>().join("; ");
+    let news = changes.member_sentences().chain(changes.job_sentences()).collect::<Vec<_>>().join("; ");
     match (news.is_empty(), changes.has_same_members()) {
         (true, _) => summary(view) + &changed(view, changes),
         (false, true) => format!("view {}: {news}", view.view),

@@ -52,7 +52,8 @@ pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
         drop_good_starts(&mut views);
     }
     views.retain(|view| {
-        let is_wanted = !view.changes.is_routine() || args.all && !view.changes.jobs.is_empty();
+        let is_news = !view.changes.is_routine() || view.changes.has_drains();
+        let is_wanted = is_news || (args.all && !view.changes.jobs.is_empty());
         args.json || is_wanted || !view.commands.is_empty() || !view.reunions.is_empty()
     });
     let views = &views[views.len().saturating_sub(args.last)..];

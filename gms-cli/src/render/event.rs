@@ -17,7 +17,7 @@ pub(crate) fn event_line(event: &Event, paint: Paint) -> String {
 pub(crate) fn keep_news(kind: &mut Kind) -> bool {
     let Kind::ViewInstalled { changes, .. } = kind else { return !is_passing_refusal(kind) };
     changes.jobs.retain(|job| !job.is_routine() && !job.role.starts_with(CRONTAB_PREFIX));
-    !changes.is_routine()
+    !changes.is_routine() || changes.has_drains()
 }
 
 /// Removes from the first view of the member `me` what its event `joined` or `rejoined` has just said.

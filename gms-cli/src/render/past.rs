@@ -94,6 +94,6 @@ fn change(PastView { changes, size, .. }: &PastView) -> String {
         format!("{name} was removed by an operator ({reason})")
     }));
     parts.extend(gone.iter().map(|name| format!("{name} was gone")));
-    parts.extend(changes.retagged.iter().map(ToString::to_string).chain(changes.job_sentences()));
+    parts.extend(changes.member_sentences().chain(changes.job_sentences()));
     parts.join("; ")
 }

@@ -214,6 +214,10 @@ fn the_page_marks_quiet_and_unknown_members() {
     );
     browser.wait_text("events", "text.includes('other fails its health check') && !text.includes('token')");
     other.http("POST /v1/tags", r#"{"remove": ["gms.health"]}"#);
+    for (route, line) in [("drain", "other drains"), ("undrain", "other no longer drains")] {
+        other.http(&format!("POST /v1/{route}"), "{}");
+        browser.wait_text("events", &format!("text.includes('{line}')"));
+    }
     browser.wait_text("verdict", "text === 'Healthy: 2 members, but no voter may fail.'");
     other.signal(Signal::STOP);
     browser.wait_text("members", "text.startsWith('otherquiet') && document.querySelector('#marks .quiet')");

@@ -81,6 +81,36 @@ fn a_start_a_deploy_and_a_scale_down_are_no_news() {
 }
 
 #[test]
+fn a_deploy_with_a_drain_looks_planned() {
+    let site = Site::start();
+    let dir = &site.hosts.dir;
+    let _events = Guard::start(site.ask(0, "events").stdout(fs::File::create(dir.file("events")).unwrap()));
+    // The reader gets only later events, so repeat one until it listens.
+    let mut tags = 0..;
+    wait_until("the reader listens", || {
+        stdout(&mut site.ask(1, &format!("tag set n={}", tags.next().unwrap())));
+        dir.read("events").contains("m1 now has")
+    });
+    stdout(&mut site.ask(3, "drain --wait"));
+    dir.write("full3", "");
+    dir.wait_for("events", "the service of m3 is down during its drain");
+    let status = stdout(&mut site.ask(0, "status"));
+    assert!(status.contains("1 draining") && !status.contains("check fails"), "{status}");
+    fs::remove_file(dir.file("full3")).unwrap();
+    dir.wait_for("events", "m3 passes its health check");
+    stdout(&mut site.ask(3, "undrain"));
+    dir.wait_for("events", "m3 no longer drains");
+    dir.wait_for("log0", "m3 no longer drains");
+    for said in [dir.read("events"), stdout(&mut site.ask(0, "history")), site.log(0)] {
+        assert_eq!(said.matches("m3 drains, so it gets no requests").count(), 1, "{said}");
+        assert!(!said.contains("m3 fails"), "{said}");
+    }
+    // Scripts still get the check's result.
+    let fields = [r#""drained":["m3"]"#, r#""check_passes":false,"drains":true"#, r#""undrained":["m3"]"#];
+    assert_has(&stdout(&mut site.ask(0, "history --json")), &fields);
+}
+
+#[test]
 fn a_fault_after_a_deploy_comes_first() {
     let mut site = Site::start();
     site.deploy(3);

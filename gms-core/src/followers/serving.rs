@@ -46,8 +46,30 @@ pub fn new_check_result(old: &Member, new: &Member) -> Option<bool> {
 }
 
 /// Says that the health check of the member `name` has a new result.
-pub fn check_result(name: &str, passes: bool) -> String {
-    format!("{name} {} its health check", if passes { "passes" } else { "fails" })
+pub fn check_result(name: &str, passes: bool, drains: bool) -> String {
+    match (passes, drains) {
+        (true, _) => format!("{name} passes its health check"),
+        (false, false) => format!("{name} fails its health check"),
+        // A deploy stops the service on purpose.
+        (false, true) => format!("the service of {name} is down during its drain"),
+    }
+}
+
+/// Returns whether a member drains, if its `new` record starts or ends a drain.
+pub fn new_drain(old: &Member, new: &Member) -> Option<bool> {
+    if old.drains {
+        return (!new.drains).then_some(false);
+    }
+    (Service::of(new, &[]) == Service::Draining).then_some(true)
+}
+
+/// Says that the member `name` has started or ended a drain.
+pub fn drain_change(name: &str, drains: bool) -> String {
+    if drains {
+        format!("{name} drains, so it gets no requests or new work")
+    } else {
+        format!("{name} no longer drains")
+    }
 }
 
 /// Whether a member serves, or the first reason why it does not.

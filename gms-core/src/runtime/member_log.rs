@@ -15,7 +15,7 @@ use gms_text::escape;
 use crate::config::plain_name;
 use crate::event::search::Search;
 use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advice, hints};
-use crate::followers::serving::{Service, check_result, new_check_result};
+use crate::followers::serving::{check_result, drain_change, new_check_result, new_drain};
 use crate::member::Member;
 use crate::membership::replicas::report::{ReplicaReport, named};
 use crate::runtime::blocked_udp::BlockedUdp;
@@ -93,12 +93,10 @@ impl MemberLog {
             let Some(old) = before.member(&new.id) else { continue };
             let name = escape(&new.name);
             if let Some(passes) = new_check_result(old, new) {
-                tracing::info!(target: "gms::event", member, "{}", check_result(&name, passes));
+                tracing::info!(target: "gms::event", member, "{}", check_result(&name, passes, new.drains));
             }
-            if old.drains && !new.drains {
-                tracing::info!(target: "gms::drain", "{name} no longer drains");
-            } else if !old.drains && Service::of(new, &[]) == Service::Draining {
-                tracing::info!(target: "gms::drain", "{name} drains, so it gets no requests or new work");
+            if let Some(drains) = new_drain(old, new) {
+                tracing::info!(target: "gms::drain", "{}", drain_change(&name, drains));
             }
         }
     }

@@ -161,10 +161,15 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
     let mut kind = event.kind.clone();
     drop_own_join(&mut kind, &event.me);
     match &mut kind {
-        EventKind::ViewInstalled { changes, .. } if has_program => {
-            changes
-                .jobs
-                .retain(|job| !matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries));
+        EventKind::ViewInstalled { changes, .. } => {
+            // The library logs drains, under the target `gms::drain`.
+            changes.drained.clear();
+            changes.undrained.clear();
+            if has_program {
+                changes.jobs.retain(|job| {
+                    !matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries)
+                });
+            }
         }
         // The views say where each job went, and why.
         EventKind::RoleAcquired(_) | EventKind::RoleLost(_) | EventKind::HandoverAsked(_) => return None,

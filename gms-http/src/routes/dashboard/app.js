@@ -343,8 +343,9 @@ function happened(event) {
     const hasMembers = hows.some((how) => event[how]?.length);
     const hasJobs = event.jobs?.some((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
     const hasChecks = event.retagged?.some((change) => "check_passes" in change);
+    const hasDrains = event.drained?.length || event.undrained?.length;
     // Each run and each lock takes two views or more, which would push out all other events.
-    if (!hasMembers && !hasJobs && !hasChecks) return;
+    if (!hasMembers && !hasJobs && !hasChecks && !hasDrains) return;
   }
   $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), briefly(event)));
   if ($("events").childElementCount > LINES_MAX) $("events").lastElementChild.remove();
