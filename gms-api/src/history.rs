@@ -81,6 +81,9 @@ pub struct PastView {
     /// The events `reunited` of that time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reunions: Vec<Event>,
+    /// The events of that time with which this member lost or regained contact with a majority of the voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub isolations: Vec<Event>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -101,6 +104,7 @@ impl PastView {
             size: view.size(),
             commands: Vec::new(),
             reunions: Vec::new(),
+            isolations: Vec::new(),
             unknown: Unknown::default(),
         })
     }
@@ -124,6 +128,7 @@ impl From<PastView> for Object {
     fn from(mut view: PastView) -> Self {
         let (size, commands) = (view.size, std::mem::take(&mut view.commands));
         let reunions = std::mem::take(&mut view.reunions);
+        let isolations = std::mem::take(&mut view.isolations);
         let mut object = Self::from(view.into_event());
         // Swapping gives the order in which releases have written these fields.
         object.swap_remove("digest");
@@ -131,6 +136,7 @@ impl From<PastView> for Object {
         object.insert("size".into(), size.into());
         object.extend((!commands.is_empty()).then(|| ("commands".into(), serde_json::json!(commands))));
         object.extend((!reunions.is_empty()).then(|| ("reunions".into(), serde_json::json!(reunions))));
+        object.extend((!isolations.is_empty()).then(|| ("isolations".into(), serde_json::json!(isolations))));
         object
     }
 }

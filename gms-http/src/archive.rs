@@ -9,6 +9,7 @@ mod absences;
 mod evidence;
 mod explain;
 mod file;
+mod isolations;
 mod jobs;
 mod line;
 mod present;
@@ -240,6 +241,11 @@ impl Archive {
         for event in memory.own.iter().filter(|event| matches!(event.kind, Kind::Reunited { .. })) {
             if let Some(view) = place(&event.at).and_then(|place| history.views.get_mut(place)) {
                 view.reunions.push(Event::clone(event));
+            }
+        }
+        for event in memory.isolations().iter().flat_map(isolations::Isolation::events) {
+            if let Some(view) = place(&event.at).and_then(|place| history.views.get_mut(place)) {
+                view.isolations.push(event.clone());
             }
         }
         history

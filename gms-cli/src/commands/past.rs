@@ -54,7 +54,8 @@ pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     views.retain(|view| {
         let is_news = !view.changes.is_routine() || view.changes.has_drains();
         let is_wanted = is_news || (args.all && !view.changes.jobs.is_empty());
-        args.json || is_wanted || !view.commands.is_empty() || !view.reunions.is_empty()
+        let has_own_events = !view.reunions.is_empty() || !view.isolations.is_empty();
+        args.json || is_wanted || !view.commands.is_empty() || has_own_events
     });
     let views = &views[views.len().saturating_sub(args.last)..];
     if args.json {

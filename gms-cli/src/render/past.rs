@@ -1,6 +1,6 @@
 //! Formats the output of `gms why` (a *story*) and of `gms history` (past views).
 
-use gms_api::{Absence, JobStory, PastView, Story, StoryLine, Verdict};
+use gms_api::{Absence, Event, EventKind, JobStory, PastView, Story, StoryLine, Verdict};
 
 use super::Paint;
 
@@ -65,12 +65,25 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
     for view in views {
         let commands = view.commands.iter().map(|command| (&command.at, command.text.clone()));
         let reunions = view.reunions.iter().map(|event| (&event.at, event.sentence()));
-        let lines = std::iter::once((&view.at, change(view))).chain(commands).chain(reunions);
+        let isolations = view.isolations.iter().map(|event| (&event.at, isolation(event)));
+        let mut later: Vec<_> = commands.chain(reunions).chain(isolations).collect();
+        later.sort_by_key(|(at, _)| *at);
+        let lines = std::iter::once((&view.at, change(view))).chain(later);
         for (at, text) in lines.filter(|(_, text)| !text.is_empty()) {
             out.push_str(&format!("\n{at:27}  {:>6}  {:>7}  {text}", view.view, view.size));
         }
     }
     out
+}
+
+/// The start or end of a time in which the member that answers lacked a majority.
+fn isolation(Event { me, kind, .. }: &Event) -> String {
+    let verb = if matches!(kind, EventKind::Connected(_) | EventKind::QuorumRegained(_)) {
+        "regained"
+    } else {
+        "lost"
+    };
+    format!("{me} {verb} contact with a majority of the voters")
 }
 
 /// Who came and went, which jobs moved, and why.

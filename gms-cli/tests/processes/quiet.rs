@@ -131,3 +131,15 @@ fn a_heard_peer_shows_no_silence_without_majority() {
     );
     assert_has(&eventually(&mut ask(&members[1], "members"), 6, "m2    alive"), &["m0    quiet"]);
 }
+
+#[test]
+fn history_says_who_lacked_the_majority() {
+    let hosts = Cluster::new(3);
+    let members = [0, 1, 2].map(|n| hosts.run(n, &format!("--join {}", hosts.addrs[0])));
+    wait_one_view(members.iter());
+    members[0].signal(Signal::STOP);
+    let said = eventually(&mut ask(&members[1], "history"), 0, "Meanwhile, m1 itself lacked a majority.");
+    assert_has(&said, &["m1 lost contact with a majority of the voters", "m0 went out of service"]);
+    members[0].signal(Signal::CONT);
+    eventually(&mut ask(&members[1], "history"), 0, "m1 regained contact with a majority of the voters");
+}

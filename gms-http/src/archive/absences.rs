@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use tracker::Tracker;
 
 use super::Archive;
+use super::isolations::Isolation;
 use super::line::spoken;
 use crate::sink::{LineSink, Lines as _};
 
@@ -165,8 +166,9 @@ impl Absences {
     }
 
     /// Returns the absences of `name`, oldest first.
-    pub(super) fn of(&self, name: &str) -> Vec<gms_api::Absence> {
-        self.members.get(name).into_iter().flat_map(|past| &past.kept).map(|it| it.told(name)).collect()
+    pub(super) fn of(&self, name: &str, isolations: &[Isolation<'_>]) -> Vec<gms_api::Absence> {
+        let kept = self.members.get(name).into_iter().flat_map(|past| &past.kept);
+        kept.map(|it| it.told(name, isolations)).collect()
     }
 
     /// Returns the change that has put `name` into its present state, if that is `service`.
@@ -190,8 +192,7 @@ impl Absences {
         let is_wanted = |it: &&Absence| {
             // Without its length, an absence that has ended would seem to go on.
             let is_timed = it.end.is_none() || it.lasted_ms.is_some();
-            let was_quiet = it.causes.contains(&Cause::Quiet) || it.causes.contains(&Cause::BadLink);
-            it.since_us >= since_us && is_timed && was_quiet
+            it.since_us >= since_us && is_timed && it.was_quiet()
         };
         let mut all = Vec::new();
         for (name, past) in &self.members {
@@ -293,6 +294,18 @@ impl Absence {
         is_planned && has(Cause::Left) && !went_wrong
     }
 
+    fn was_quiet(&self) -> bool {
+        self.causes.contains(&Cause::Quiet) || self.causes.contains(&Cause::BadLink)
+    }
+
+    /// Returns when it ended: never if it goes on, and at once if its length is unknown.
+    fn until_us(&self) -> i64 {
+        if self.end.is_none() {
+            return i64::MAX;
+        }
+        self.since_us.saturating_add_unsigned(self.lasted_ms.unwrap_or(0).saturating_mul(1000))
+    }
+
     fn reasons(&self) -> String {
         reasons(&self.causes)
     }
@@ -307,7 +320,7 @@ impl Absence {
         self.lasted_ms.map_or_else(|| "an unknown time".into(), |ms| format!("{bound}{}", spoken(ms)))
     }
 
-    fn told(&self, name: &str) -> gms_api::Absence {
+    fn told(&self, name: &str, isolations: &[Isolation<'_>]) -> gms_api::Absence {
         let (length, reasons) = (self.length(), self.reasons());
         let ended = format!("{name} was out of service for {length}: {reasons}.");
         let mut told = self.brief(name);
@@ -322,6 +335,12 @@ impl Absence {
             }
             Some(_) => ended,
         };
+        // The text for `Unheard` has the same doubt already.
+        let may_be_own_fault = self.was_quiet() && self.end != Some(State::Unheard);
+        let isolation = isolations.iter().find(|it| it.overlaps(self.since_us, self.until_us()));
+        if may_be_own_fault && let Some(isolation) = isolation {
+            told.text += &format!(" Meanwhile, {} itself lacked a majority.", isolation.start.me);
+        }
         told
     }
 
@@ -358,7 +377,11 @@ impl Archive {
             |it: &Absence| it.causes.first().is_some_and(|it| !it.is_departure() && *it != Cause::Leaving);
         let mut all: Vec<_> = all.filter(|(_, it)| is_wanted(it) && !it.is_planned_restart()).collect();
         all.sort_by_key(|(_, it)| it.since_us);
-        all[all.len().saturating_sub(LATEST_MAX)..].iter().map(|(name, it)| it.told(name)).collect()
+        let isolations = memory.isolations();
+        all[all.len().saturating_sub(LATEST_MAX)..]
+            .iter()
+            .map(|(name, it)| it.told(name, &isolations))
+            .collect()
     }
 
     /// Returns the last address of each member that was ever out of service, the latest first.
@@ -390,7 +413,7 @@ mod tests {
             all.take(change("c", second, State::Out(Cause::Quiet)));
             all.take(change("c", second + 1, State::Serving));
         }
-        let told = all.of("c");
+        let told = all.of("c", &[]);
         assert_eq!(told.len(), ABSENCES_MAX);
         assert_eq!(told[0].causes, ["draining", "left", "unchecked"]);
         assert!(told[0].text.starts_with("c was out of service for at most 60.0 s: it was drained, then"));
@@ -419,7 +442,7 @@ mod tests {
         let mut all = Absences::default();
         all.take(change("c", 0, State::Out(Cause::Gone)));
         all.take(change("c", 2, State::Held));
-        assert!(all.of("c").is_empty() && all.summary("c").is_empty());
+        assert!(all.of("c", &[]).is_empty() && all.summary("c").is_empty());
     }
 
     #[test]
@@ -429,7 +452,7 @@ mod tests {
                 let mut all = Absences::default();
                 causes.iter().for_each(|cause| all.take(change("c", 0, State::Out(*cause))));
                 all.take(change("c", passes_at, State::Serving));
-                assert_eq!(all.of("c").len(), absences, "{passes_at}: {causes:?}");
+                assert_eq!(all.of("c", &[]).len(), absences, "{passes_at}: {causes:?}");
             }
         }
     }
@@ -439,7 +462,7 @@ mod tests {
         let mut all = Absences::default();
         all.take(change("c", 0, State::Out(Cause::Failing)));
         (0..MEMBERS_MAX).for_each(|n| all.take(change(&n.to_string(), 1, State::Out(Cause::Left))));
-        assert_eq!((all.members.len(), all.of("c").len()), (MEMBERS_MAX, 1));
+        assert_eq!((all.members.len(), all.of("c", &[]).len()), (MEMBERS_MAX, 1));
     }
 
     #[test]

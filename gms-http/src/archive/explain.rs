@@ -28,7 +28,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     let memory = archive.memory.lock().unwrap_or_else(PoisonError::into_inner);
     let mut events = events_about(&memory, name, now.me);
     let is_lost = memory.roster.lost.contains_key(name);
-    let absences = memory.absences.of(name);
+    let absences = memory.absences.of(name, &memory.isolations());
     if events.is_empty() && absences.is_empty() && now.joined_in.is_none() && !is_lost {
         return None;
     }

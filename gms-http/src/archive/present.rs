@@ -206,12 +206,5 @@ fn check_own_network(me: &str) -> String {
 
 /// Returns the first sign that this member has lost its majority, since it last had one.
 fn majority_lost(memory: &Memory) -> Option<&Event> {
-    let is_contact = |event: &Event| {
-        matches!(
-            event.kind,
-            Kind::Started { .. } | Kind::Connected(_) | Kind::QuorumRegained(_) | Kind::Excluded { .. }
-        )
-    };
-    let latest = memory.own.iter().rev().map(AsRef::as_ref).take_while(|event| !is_contact(event));
-    latest.filter(|event| matches!(event.kind, Kind::QuorumLost(_) | Kind::Isolated { .. })).last()
+    memory.isolations().pop().filter(|it| it.end.is_none()).map(|it| it.start)
 }

@@ -332,6 +332,32 @@ fn the_present_hides_the_last_deploy() {
 }
 
 #[test]
+fn only_silence_during_an_isolation_is_doubted() {
+    let own = [(20, "isolated"), (23, "quorum_lost"), (30, "connected"), (31, "quorum_regained")];
+    let archive = archive(&[removal(1)]);
+    for (second, name) in own {
+        archive.remember(&event(second, name, json!({})));
+    }
+    let shown = archive.views(1).views.remove(0).isolations;
+    assert_eq!(Vec::from_iter(shown.iter().map(Event::name)), ["isolated", "connected"]);
+    for (member, cause, start, end, is_doubted) in [
+        ("before", "quiet", 10, 19, false),
+        ("into", "quiet", 17, 31, true),
+        ("within", "quiet", 22, 25, true),
+        ("failing", "failing", 17, 31, false),
+        ("after", "quiet", 32, 40, false),
+    ] {
+        for (second, state) in [(start, json!({ "out": cause })), (end, json!("serving"))] {
+            let at_us = NOW.at_us - (60 - second) * 1_000_000;
+            let change = json!({ "at_us": at_us, "member": member, "addr": "127.0.0.1:1", "state": state, "is_late": false });
+            archive.memory.lock().unwrap().absences.take(serde_json::from_value(change).unwrap());
+        }
+        let text = explain(&archive, member, NOW).unwrap().absences.remove(0).text;
+        assert_eq!(text.ends_with(" Meanwhile, a itself lacked a majority."), is_doubted, "{text}");
+    }
+}
+
+#[test]
 fn a_member_that_hears_nobody_vouches_for_nobody() {
     let now = Now { joined_in: Some(1), service: Some(Service::Serving), alone_for_ms: Some(3000), ..NOW };
     let summary = explain(&archive(&[]), "b", now).unwrap().summary;

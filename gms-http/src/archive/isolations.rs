@@ -1,0 +1,57 @@
+//! Finds the times in which this member lacked a majority.
+//!
+//! From the small side of a cut, the healthy members are the ones that go quiet. So whatever tells of
+//! their silence must also tell of this member's own isolation.
+
+use gms_api::{Event, EventKind as Kind};
+
+use super::Memory;
+use super::story::time;
+
+/// A time in which this member had no contact with a majority of the voters.
+#[derive(Debug)]
+pub(super) struct Isolation<'a> {
+    /// Its first sign.
+    pub(super) start: &'a Event,
+    /// The member's return, exclusion or restart.
+    pub(super) end: Option<&'a Event>,
+}
+
+impl<'a> Isolation<'a> {
+    /// Returns the events that a history shows. After an exclusion or a restart, it shows the next join instead.
+    pub(super) fn events(&self) -> impl Iterator<Item = &'a Event> + use<'a> {
+        let is_return = |end: &&Event| matches!(end.kind, Kind::Connected(_) | Kind::QuorumRegained(_));
+        std::iter::once(self.start).chain(self.end.filter(is_return))
+    }
+
+    /// Whether it shares a moment with this span of Unix times.
+    pub(super) fn overlaps(&self, from_us: i64, to_us: i64) -> bool {
+        let starts_before = time(self.start).is_some_and(|at| at.as_microsecond() <= to_us);
+        let ends_after = self.end.and_then(time).is_none_or(|at| at.as_microsecond() > from_us);
+        starts_before && ends_after
+    }
+}
+
+impl Memory {
+    /// Returns this member's isolations, oldest first. Only the last can lack its end.
+    pub(super) fn isolations(&self) -> Vec<Isolation<'_>> {
+        let mut all: Vec<Isolation<'_>> = Vec::new();
+        for event in &self.own {
+            let open = all.last_mut().filter(|it| it.end.is_none());
+            match (&event.kind, open) {
+                (Kind::Isolated { .. } | Kind::QuorumLost(_), None) => {
+                    all.push(Isolation { start: event, end: None });
+                }
+                (
+                    Kind::Started { .. }
+                    | Kind::Connected(_)
+                    | Kind::QuorumRegained(_)
+                    | Kind::Excluded { .. },
+                    Some(open),
+                ) => open.end = Some(event),
+                _ => {}
+            }
+        }
+        all
+    }
+}
