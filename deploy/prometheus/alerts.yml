@@ -167,15 +167,31 @@ groups:
           description: A member can't catch up. Compare `gms view` at the members.
 
       - alert: GmsNotServing
-        # A member that is cut off has old results.
+        # A member that is cut off has old results. Members older than 0.1.11 only count, and name nobody.
         expr: >
-          max by (cluster, state)
-          (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
+          max by (cluster, peer) (gms_out_of_service and ignoring (peer) gms_ready == 1) > 0
+          or (
+            max by (cluster, state)
+            (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
+            unless on (cluster) gms_out_of_service
+          )
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Members of cluster {{ $labels.cluster }} are {{ $labels.state }}
-          description: "`gms members` names them, and `gms why MEMBER` says what to do."
+          summary: >-
+            {{ with $labels.peer }}{{ . }} is out of service in cluster {{ $labels.cluster }}
+            {{- else }}Members of cluster {{ $labels.cluster }} are {{ $labels.state }}{{ end }}
+          description: >-
+            {{ with $labels.peer }}`gms why {{ . }}`{{ else }}`gms members` names them, and `gms why MEMBER`{{ end }}
+            says what to do.
+
+      - alert: GmsServiceFlapping
+        # Most members must agree, because one with a bad link sees all others come and go.
+        expr: quantile by (cluster, peer) (0.5, changes(gms_out_of_service[10m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} keeps going out of service in cluster {{ $labels.cluster }}"
+          description: Run `gms why {{ $labels.peer }}`, which lists each absence and its cause.
 
       - alert: GmsFalseSuspicions
         expr: sum by (cluster) (increase(gms_false_suspicions_total[10m])) > 10

@@ -369,7 +369,7 @@ tests:
     alert_rule_test:
       - { alertname: GmsNoSpareSeed, eval_time: 8m, exp_alerts: [] }
 
-  - name: a failing check alerts, but a drain does not
+  - name: with older members, a failing check alerts, but a drain does not
     interval: 1m
     input_series:
       - series: 'gms_ready{cluster="orders",member="a"}'
@@ -387,3 +387,32 @@ tests:
             exp_annotations:
               summary: Members of cluster orders are failing
               description: "`gms members` names them, and `gms why MEMBER` says what to do."
+
+  - name: an alert names the host that fails, and the one that flaps
+    interval: 1m
+    input_series:
+      - { series: 'gms_ready{cluster="orders",member="a"}', values: 1x10 }
+      - { series: 'gms_services{cluster="orders",member="a",state="failing"}', values: 1x10 }
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="fails"}', values: 0 1x9 }
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="flaps"}', values: 0 1 0 1 0 1 0 1 0 }
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="restarts"}', values: 0 1 0x8 }
+      # Only c has a bad link, and d is cut off.
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="well"}', values: 0x10 }
+      - { series: 'gms_out_of_service{cluster="orders",member="c",peer="well"}', values: 0 1 0 1 0 1 0 1 0 }
+      - { series: 'gms_out_of_service{cluster="orders",member="d",peer="well"}', values: 1x10 }
+      - { series: 'gms_ready{cluster="orders",member="d"}', values: 0x10 }
+    alert_rule_test:
+      - alertname: GmsNotServing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: orders, peer: fails, severity: warning }
+            exp_annotations:
+              summary: fails is out of service in cluster orders
+              description: "`gms why fails` says what to do."
+      - alertname: GmsServiceFlapping
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: orders, peer: flaps, severity: warning }
+            exp_annotations:
+              summary: flaps keeps going out of service in cluster orders
+              description: Run `gms why flaps`, which lists each absence and its cause.

@@ -125,8 +125,9 @@ fn every_cause_of_unwanted_traffic_is_documented() {
 #[test]
 fn alerts_and_the_dashboard_use_metrics_that_exist() {
     let metrics = metrics();
-    // Only a running member has this one, so a process test reads it.
-    let known: BTreeSet<&str> = metrics.iter().map(|it| it.name).chain(["gms_services"]).collect();
+    // Only a running member has these, so a process test reads them.
+    let known: BTreeSet<&str> =
+        metrics.iter().map(|it| it.name).chain(["gms_services", "gms_out_of_service"]).collect();
     let files = ["deploy/prometheus/alerts.yml", "deploy/grafana/gms.json"];
     let used = files.iter().flat_map(|file| found(r"\b(gms_[a-z_]+)", &read(file)));
     let unknown: Vec<String> = used

@@ -204,7 +204,8 @@ fn every_outlet_tells_whether_a_member_serves() {
     dir.write("sick", "");
     dir.wait_for("lists.log", "stay in: they are failing");
     expect(&a.http, "why a", 0, "a does not serve: its health check has failed for");
-    assert_has(&a.http_text("GET /metrics"), &[r#"gms_services{state="failing"} 1"#]);
+    let gauges = [r#"gms_services{state="failing"} 1"#, r#"gms_out_of_service{peer="a"} 1"#];
+    assert_has(&a.http_text("GET /metrics"), &gauges);
     a.wait_answer("GET /v1/serving?tag=s=web", |list| list["members"][0]["service"] == "failing");
     a.wait_answer("GET /v1/serving?tag=s=web,t=u", |list| list["members"] == json!([]));
     let (status, problem) = a.http("GET /v1/serving?tag=web", "");

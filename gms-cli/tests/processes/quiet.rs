@@ -31,6 +31,8 @@ fn warnings_reach_only_readers_that_ask() {
     b.wait_answer("GET /v1/members/a", |member| member["quiet"] == true);
     assert_has(&b.get("/v1/view").to_string(), &[r#""quiet":true"#, r#""quiet":false"#]);
     assert_has(&b.http_text("GET /metrics"), &["gms_quiet_members 1"]);
+    let gauges = [r#"gms_out_of_service{peer="a"} 1"#, r#"gms_out_of_service{peer="b"} 0"#];
+    assert_has(&b.http_text("GET /metrics"), &gauges);
     assert_eq!(b.http("GET /v1/events?quiet=perhaps", "").0, 400);
     let file = fs::File::create(dir.file("events")).unwrap();
     let _reader = Guard::start(gms(&["events", "--with-quiet", "--at", &b.http]).stdout(file));
@@ -108,6 +110,7 @@ fn planned_absences_log_no_warning() {
     stopped.end_by(Signal::TERM);
     stdout(&mut ask(&drained, "drain"));
     wait_absence(&voter, "draining", false);
+    assert_has(&voter.http_text("GET /metrics"), &[r#"gms_out_of_service{peer="m1"} 0"#]);
     drained.signal(Signal::STOP);
     voter.wait_gone("crashed", "m1");
     // This warning marks the end of the log.

@@ -118,7 +118,7 @@ impl Service {
         }
     }
 
-    const fn is_advice(self) -> bool {
+    pub(crate) const fn is_advice(self) -> bool {
         matches!(self, Self::Quiet | Self::Unchecked | Self::Failing)
     }
 }

@@ -153,7 +153,8 @@ impl Gms {
     /// Returns the metrics of early warnings and health checks. Append them to those of
     /// [`Metrics::of`].
     pub fn quiet_metrics(&self) -> Metrics {
-        Metrics::of_quiet(self.view().as_deref(), &self.peek_quiet_members(), &self.inner.shared.counters)
+        let quiet = self.peek_quiet_members();
+        Metrics::of_quiet(self.view().as_deref(), &self.me().id, &quiet, &self.inner.shared.counters)
     }
 
     /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].

@@ -72,7 +72,12 @@ impl Metrics {
     }
 
     /// Builds the metrics of early warnings. [`Stats`] and [`Status`] can't gain fields for them.
-    pub(super) fn of_quiet(view: Option<&View>, quiet: &[MemberId], counters: &Counters) -> Self {
+    pub(super) fn of_quiet(
+        view: Option<&View>,
+        me: &MemberId,
+        quiet: &[MemberId],
+        counters: &Counters,
+    ) -> Self {
         let mut list = List(Vec::new());
         list.one("gms_quiet_members", "Members that are quiet.", count(quiet.len()));
         let states: Vec<_> =
@@ -85,6 +90,14 @@ impl Metrics {
         };
         let help = "Members, by whether they serve or why they do not.";
         list.many(("gms_services", Kind::Gauge, "state"), help, Service::ALL.map(sample).into());
+        // To limit the time series of a large cluster, only its voters name every member.
+        let named = view.filter(|view| view.len() <= CONTACTS_VIEW_MAX || view.is_voter(me));
+        let members = named.into_iter().flat_map(View::records).zip(&states);
+        list.many(
+            ("gms_out_of_service", Kind::Gauge, "peer"),
+            "1 if that member is failing, unchecked or quiet. A drain or a shutdown does not count.",
+            members.map(|(it, state)| (it.name.clone(), Value::Number(flag(state.is_advice())))).collect(),
+        );
         list.total(
             "gms_quiet_warnings_total",
             "Times that a member became quiet.",
