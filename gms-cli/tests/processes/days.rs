@@ -105,9 +105,18 @@ fn a_deploy_with_a_drain_looks_planned() {
         assert_eq!(said.matches("m3 drains, so it gets no requests").count(), 1, "{said}");
         assert!(!said.contains("m3 fails"), "{said}");
     }
+    let warns_of_check = |line: &str| line.contains("WARN") && line.contains("the health check");
+    assert!(!site.log(3).lines().any(warns_of_check), "{}", site.log(3));
     // Scripts still get the check's result.
     let fields = [r#""drained":["m3"]"#, r#""check_passes":false,"drains":true"#, r#""undrained":["m3"]"#];
     assert_has(&stdout(&mut site.ask(0, "history --json")), &fields);
+
+    // A service that stays down after its drain is a fault.
+    stdout(&mut site.ask(2, "drain --wait"));
+    dir.write("full2", "");
+    dir.wait_for("log2", "marked as failing until it passes");
+    stdout(&mut site.ask(2, "undrain"));
+    wait_until("the warning", || site.log(2).lines().any(warns_of_check));
 }
 
 #[test]

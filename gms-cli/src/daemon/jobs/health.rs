@@ -73,6 +73,8 @@ struct CheckThread {
 pub(in crate::daemon) struct Subject {
     pub(in crate::daemon) name: String,
     pub(in crate::daemon) is_job: bool,
+    /// Whether the service may be down on purpose, as during a drain.
+    pub(in crate::daemon) may_be_down: Box<dyn Fn() -> bool + Send + Sync>,
     /// The line for a passed check.
     pub(in crate::daemon) passing: &'static str,
     /// The effect of a failed check.
@@ -108,6 +110,7 @@ impl Checker {
         let subject = Subject {
             name: job.spec.name.clone(),
             is_job: true,
+            may_be_down: Box::new(|| false),
             passing: "the health check passes: this host is a candidate",
             failing: "this host is no candidate",
             still_failing: "this host is still no candidate",
@@ -167,6 +170,8 @@ async fn keep_checking(
         let was_starting = patience > 0;
         patience = match &result {
             Ok(()) if !is_new_verdict => patience,
+            // A deploy starts the service again, so the count begins only after the drain.
+            Err(_) if verdict.is_healthy == Some(false) && (subject.may_be_down)() => args.health_fall,
             Err(failed) if failed.is_own_verdict() => patience.saturating_sub(1),
             _ => 0,
         };

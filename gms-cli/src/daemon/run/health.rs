@@ -42,9 +42,11 @@ pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failur
     let Some((command, settings)) = args.service.check() else { return Ok(None) };
     let (passes, verdicts) = watch::channel(false);
     tokio::spawn(publish(gms.clone(), verdicts));
+    let member = gms.clone();
     let subject = Subject {
         name: gms.me().name.clone(),
         is_job: false,
+        may_be_down: Box::new(move || drains(&member)),
         passing: "the health check passes",
         failing: "this member is marked as failing",
         still_failing: "this member is still marked as failing",
@@ -53,6 +55,10 @@ pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failur
         passes.send_replace(result.is_ok());
     };
     Checker::spawn(subject, command, settings, tell).map(Some).map_err(no_thread)
+}
+
+fn drains(gms: &Gms) -> bool {
+    gms.view().is_some_and(|view| view.member(&gms.me().id).is_some_and(|me| me.drains))
 }
 
 async fn publish(gms: Gms, mut verdicts: watch::Receiver<bool>) {
