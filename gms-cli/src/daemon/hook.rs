@@ -6,7 +6,8 @@ use std::convert::Infallible;
 use std::fs::File;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpgid};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc::UnboundedSender;
@@ -18,6 +19,8 @@ use super::guard::{self, Awaited};
 const OUTPUT_BYTES_MAX: u64 = 500;
 /// How often to poll for the end of a process group that was killed.
 const REAP_AGAIN: Duration = Duration::from_millis(20);
+/// How often to poll for the end of a process group that may go on.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct Hook<'a> {
     pub(crate) timeout: Duration,
@@ -170,6 +173,11 @@ impl Drop for Running {
                 let killed = reap_group(group).await;
                 if has_exited {
                     let _ = counts.send(killed);
+                }
+            } else {
+                // While the hook is listed, the end of a job's run spares the processes in its group.
+                while test_kill_process_group(group) != Err(Errno::SRCH) {
+                    sleep(LOOK_AGAIN).await;
                 }
             }
             drop(awaited);

@@ -247,8 +247,10 @@ fn is_of_program(pid: Pid) -> Option<bool> {
         // The sentinel, which closes a dead member's sockets. It is the only child for which it can't wait.
         return Some(false);
     }
-    if awaited::try_list().is_some_and(|list| list.children.contains(&pid)) {
-        // A hook. Its environment is gone once it has ended, and hidden under `sudo`.
+    let group = Stat::of(pid).and_then(|stat| Pid::from_raw(stat.group.try_into().ok()?));
+    let is_hook = |hook: &Pid| *hook == pid || Some(*hook) == group;
+    if awaited::try_list().is_some_and(|list| list.children.iter().any(is_hook)) {
+        // A hook, or its orphan. Its environment is gone once it has ended, and hidden under `sudo`.
         return Some(false);
     }
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

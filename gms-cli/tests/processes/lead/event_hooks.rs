@@ -94,12 +94,22 @@ fn a_hook_has_the_terminal() {
 
 #[test]
 fn the_end_of_a_run_spares_a_hook() {
+    assert_spared("");
+}
+
+#[test]
+fn the_end_of_a_run_spares_a_hooks_orphan() {
+    assert_spared("&");
+}
+
+/// Kills a run's outer guardian beside a hook whose command ends with `suffix`.
+fn assert_spared(suffix: &str) {
     let host = Host::start();
     // Neither its age nor its environment tells this hook from the program.
     let work = "echo $$ > pid; while test -e go; do sleep 1; done";
     host.write_script(
         "hook",
-        &format!("#!/bin/sh\ntest -e starts || exit 0; exec env -i /bin/sh -c '{work}'"),
+        &format!("#!/bin/sh\ntest -e starts || exit 0; exec env -i /bin/sh -c '{work}' {suffix}"),
     );
     let lead = host.spawn(&format!(r#"{} --on-event ./hook -- sh -c "$WORK""#, host.lead_as_member("b")));
     host.program(0);
