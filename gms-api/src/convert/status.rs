@@ -209,16 +209,25 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
-        // A deploy stops the service of a drained member on purpose.
-        let undrained = status.members.iter().filter(|row| !row.member.drains);
-        let failing = undrained.filter(|row| Service::of_check(&row.member) == Service::Failing);
-        let failing = some(failing.map(|row| row.member.name.clone()));
-        if !failing.is_empty() {
-            let next = "read the member's log there, and repair the service";
-            notes.push(warning("service_failing", &format!("The health check fails on {failing}."), next));
-        }
+        notes.extend(failing_services(status));
     }
     notes
+}
+
+fn failing_services(status: &Status) -> Option<Warning> {
+    let members = status.members.iter().map(|row| &row.member);
+    let failing = Vec::from_iter(members.filter(|it| Service::of_check(it) == Service::Failing));
+    if failing.is_empty() {
+        return None;
+    }
+    let names = some(failing.iter().map(|it| it.name.clone()));
+    // A deploy stops the service of a drained member on purpose.
+    let (what, next) = if failing.iter().all(|it| it.drains) {
+        (format!("The service is down during a drain of {names}."), "start the service before gms undrain")
+    } else {
+        (format!("The health check fails on {names}."), "read the member's log there, and repair the service")
+    };
+    Some(warning("service_failing", &what, next))
 }
 
 /// Where the cluster keeps its schedules.
