@@ -153,7 +153,9 @@ fn the_log_follows_the_reason() {
 #[test]
 fn killed_work_gets_one_warning() {
     // Until `leak` exists, the check ends its own helper, and does not wait for that.
-    let check = "sleep 1000 & test -e leak || kill $!; echo >> checks";
+    // It first waits until the helper runs, because bash holds a signal back during the fork.
+    let check = "rm -f runs; { : > runs; exec sleep 1000; } & until test -e runs; do sleep 0.01; done; \
+                 test -e leak || kill $!; echo >> checks";
     with_each_check(check, "--health-interval 20ms", |host| {
         let warnings = || host.read("log").matches("left a process in the background").count();
         wait_for_checks(host, 10);
