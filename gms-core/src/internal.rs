@@ -139,8 +139,8 @@ pub const fn alone(builder: crate::Builder, is_alone: bool) -> crate::Builder {
 }
 
 /// Returns the names that a node needs resolved, beside those of its list and its `--join`.
-pub fn offered_names(node: &crate::protocol::Node) -> impl Iterator<Item = &SeedName> {
-    node.offered_names()
+pub fn unpolled_names(node: &crate::protocol::Node) -> impl Iterator<Item = &SeedName> {
+    node.unpolled_names()
 }
 
 /// Returns a member's worst delays of the last day.

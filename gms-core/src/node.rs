@@ -607,15 +607,15 @@ impl Node {
             .names()
             .iter()
             .chain(self.seed_table().into_iter().flat_map(|table| table.outsiders()))
-            .chain(self.offered_names())
+            .chain(self.unpolled_names())
             .filter(|name| !name.is_personal())
             .cloned()
             .collect()
     }
 
-    /// Returns the further names of a distant list that this process may take over. They need resolving too.
-    pub(crate) fn offered_names(&self) -> impl Iterator<Item = &SeedName> {
-        self.seed_table().into_iter().flat_map(SeedTable::offered_names)
+    /// Returns the names that are not polled, but need resolving so that lists can be compared.
+    pub(crate) fn unpolled_names(&self) -> impl Iterator<Item = &SeedName> {
+        self.seed_table().into_iter().flat_map(SeedTable::unpolled_names)
     }
 
     /// Returns where a replica has answered for this seat.

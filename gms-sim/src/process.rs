@@ -106,7 +106,7 @@ pub struct Process {
     ended_at: Timestamp,
     /// Set if its clock stood still and it has had no chance to notice.
     deceived: Option<Nap>,
-    /// The list whose host names it has last looked up, and the further names that it was offered.
+    /// The list whose host names it has last looked up, and the further names that it needed.
     pub(crate) resolved_for: Option<(SeedList, Vec<SeedName>)>,
     /// Whether the operator means it for the neighbouring cluster.
     pub(crate) is_neighbour: bool,

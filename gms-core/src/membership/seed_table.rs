@@ -98,8 +98,8 @@ pub(crate) struct SeedTable {
     callers: Vec<Seed>,
     /// The cluster that the last incarnation gave up for a rival, and until when this one stays out of it.
     given_up: Option<(ClusterId, Timestamp)>,
-    /// The further names of a distant list that this process may take over.
-    offered: Vec<Seed>,
+    /// Further names whose addresses are needed to compare lists.
+    unpolled: Vec<Seed>,
     /// When a working cluster with a distant list first responded.
     distant_cluster_at: Option<Timestamp>,
     /// When the list last changed. The seed indexes in earlier requests are stale.
@@ -133,7 +133,7 @@ impl SeedTable {
             outsiders_due: Timestamp::ZERO,
             callers: Vec::new(),
             given_up: None,
-            offered: Vec::new(),
+            unpolled: Vec::new(),
             distant_cluster_at: None,
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
@@ -153,7 +153,7 @@ impl SeedTable {
         }
         let mut known = std::mem::take(&mut self.seeds);
         known.append(&mut self.outsiders);
-        known.append(&mut self.offered);
+        known.append(&mut self.unpolled);
         for seed in &mut known {
             // That cluster may be the one whose list we are taking over.
             let is_ours = seed.second_cluster.take_if(|second| second.list.is_near(list)).is_some();
@@ -166,6 +166,7 @@ impl SeedTable {
         self.list = list.clone();
         self.is_calling = false;
         self.outsiders = self.outsiders_among(&known);
+        self.unpolled = self.unpolled_among(&known, &[]);
     }
 
     /// Notes which seats have a new voter in `view`, whose list this table has adopted.
@@ -198,7 +199,7 @@ impl SeedTable {
         let mut is_new = false;
         for (name, addr) in found {
             let addr = canonical(*addr);
-            let mut rows = self.seeds.iter_mut().chain(&mut self.outsiders).chain(&mut self.offered);
+            let mut rows = self.seeds.iter_mut().chain(&mut self.outsiders).chain(&mut self.unpolled);
             let Some(seed) = rows.find(|seed| seed.name == *name && seed.addr != Some(addr)) else {
                 continue;
             };

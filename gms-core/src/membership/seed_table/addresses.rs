@@ -1,10 +1,11 @@
 //! Compares `--join` with a cluster's list by address, because either may have names where the other has
 //! IP addresses.
 //!
-//! The table resolves the list in use and `--join` anyway. A process with a long `--join` must also
-//! know where the names of a distant list lead, before it takes that list over: if one leads here, it
-//! stays out. So the table keeps a row for each further name of that *offered* list. Those rows are
-//! resolved, but never polled.
+//! A process with a long `--join` must know where the names of a distant list lead, before it takes that
+//! list over: if one leads here, it stays out. And beside a list of eight or nine, it can't poll all of
+//! its `--join`. So the table has *unpolled* rows for such names, which are only resolved.
+
+use std::collections::BTreeSet;
 
 use crate::seeds::{SeedList, SeedName};
 
@@ -14,14 +15,19 @@ use super::seed::Seed;
 impl SeedTable {
     /// Notes a distant list that this process may take over. Returns whether all its names have resolved.
     pub(super) fn note_offer(&mut self, list: &SeedList) -> bool {
-        let unlisted = list.names().iter().filter(|name| self.listed(name).is_none());
-        self.offered = unlisted.map(|name| Seed::among(&self.offered, name)).collect();
+        self.unpolled = self.unpolled_among(&self.unpolled, list.names());
         self.rows_of(list).all(|seed| seed.addr.is_some())
     }
 
-    /// Returns the names that only the offered list has.
-    pub(crate) fn offered_names(&self) -> impl Iterator<Item = &SeedName> {
-        self.offered.iter().map(|seed| &seed.name)
+    /// Returns rows for the names of `--join` and the `offered` ones that are not polled, reusing the `known` ones.
+    pub(super) fn unpolled_among(&self, known: &[Seed], offered: &[SeedName]) -> Vec<Seed> {
+        let names = BTreeSet::from_iter(self.configured.iter().flat_map(SeedList::names).chain(offered));
+        let unpolled = names.into_iter().filter(|name| self.listed(name).is_none());
+        unpolled.map(|name| Seed::among(known, name)).collect()
+    }
+
+    pub(crate) fn unpolled_names(&self) -> impl Iterator<Item = &SeedName> {
+        self.unpolled.iter().map(|seed| &seed.name)
     }
 
     /// Whether a name of `list` is known to lead to this process.
@@ -51,7 +57,7 @@ impl SeedTable {
 
     /// Returns the rows that this table has for the names of `list`.
     fn rows_of<'a>(&'a self, list: &'a SeedList) -> impl Iterator<Item = &'a Seed> {
-        let offered = |name: &SeedName| self.offered.iter().find(|seed| seed.name == *name);
-        list.names().iter().filter_map(move |name| self.listed(name).or_else(|| offered(name)))
+        let unpolled = |name: &SeedName| self.unpolled.iter().find(|seed| seed.name == *name);
+        list.names().iter().filter_map(move |name| self.listed(name).or_else(|| unpolled(name)))
     }
 }

@@ -162,8 +162,7 @@ impl SeedTable {
 
     /// Whether `--join` gives this process a seat, with which it could bootstrap after a restart.
     pub(super) fn is_in_own_join(&self) -> bool {
-        let entries = self.configured.iter().flat_map(SeedList::names);
-        self.claimed.is_some() || entries.filter_map(|name| self.listed(name)).any(|it| self.leads_here(it))
+        self.claimed.is_some() || self.configured.as_ref().is_some_and(|join| self.is_named_in(join))
     }
 
     /// Notes whether a guest would find its cluster again after a restart.

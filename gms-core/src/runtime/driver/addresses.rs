@@ -255,7 +255,7 @@ impl Driver {
         // The list can change without a new view: a process outside a cluster adopts its peers'
         // lists.
         let node = self.engine.node();
-        let wanted = || node.seeds().names().iter().chain(node.offered_names());
+        let wanted = || node.seeds().names().iter().chain(node.unpolled_names());
         if self.engine.is_running() && !wanted().eq(&self.resolved) {
             self.resolved = wanted().cloned().collect();
             self.seeds_changed = true;

@@ -88,3 +88,17 @@ fn a_late_name_brings_no_vote() {
     assert!(table.resolve(&[(name("a"), addr(0)), (name("b"), addr(1)), (name("c"), addr(2))]));
     assert!(table.expects_other_voters());
 }
+
+#[test]
+//= docs/protocol.md#st-24
+fn nine_voters_may_switch_to_names() {
+    let names = Vec::from_iter((0..9).map(|host| (name(&format!("h{host}")), addr(host))));
+    let join = SeedList::new(names.iter().map(|(name, _)| name.clone())).unwrap();
+    let mut table = SeedTable::new(&member(8), "test", &join, None);
+    table.keep_polling(&join);
+    assert!(table.resolve(&names));
+    table.learn(at(1_000), &seeds_of(9));
+    assert!(table.outsiders().count() < 9, "a request can't name that many");
+    assert!(!table.expects_other_voters());
+    assert!(table.is_in_own_join() && table.join_warning().is_none());
+}
