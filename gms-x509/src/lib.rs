@@ -1,7 +1,7 @@
 //! Judges the dates of certificates, for QUIC and HTTPS alike.
 //!
 //! A [`Path`] says which certificates of a chain matter. Each has a [`Summary`], which says when it
-//! needs renewing. [`provider`] has the cryptography that checks them.
+//! needs renewing. [`provider()`] has the cryptography that checks them.
 //!
 //! This crate serves the other GMS crates, and may change in any release.
 
