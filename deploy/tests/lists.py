@@ -47,7 +47,11 @@ class Site:
     def is_cluster(self, hosts: Hosts, voters: Hosts) -> bool:
         """Whether exactly these hosts act together, with these voters."""
         self.lab.turns()
-        expected = ("member", sorted(self.on(it).name for it in hosts), sorted(self.on(it).name for it in voters))
+        expected = (
+            "member",
+            sorted(self.on(it).name for it in hosts),
+            sorted(self.on(it).name for it in voters),
+        )
         for view in (self.on(it).get("view") for it in hosts):
             members = sorted(it["name"] for it in view.get("members", []))
             holders = sorted(it["member"] or "" for it in view.get("seeds", []))
@@ -71,6 +75,9 @@ class Site:
         printed = subprocess.run(command.split(), capture_output=True, text=True, check=False).stdout
         return " ".join(printed.lower().split())
 
+    def wait_for_words(self, words: str, hosts: Iterable[int]) -> None:
+        until(f"status to say {words!r}", lambda: all(words in self.status(it) for it in hosts))
+
 
 def new_voters(old: Hosts, new: Hosts, site: Site) -> None:
     """The rollout halts at the first voter. Forced past it, it ends with the new voters."""
@@ -85,8 +92,7 @@ def new_voters(old: Hosts, new: Hosts, site: Site) -> None:
             halted_at = host
             lab.owner()
             assert RUNBOOK in site.status(host), site.status(host)
-            others = [it for it in hosts if it != host]
-            until("the danger in status", lambda them=others: all(DANGER in site.status(it) for it in them))
+            site.wait_for_words(DANGER, [it for it in hosts if it != host])
     lab.owner()
 
     majority = new[-(len(new) // 2 + 1) :]
@@ -110,8 +116,8 @@ def short_list(site: Site) -> None:
     site.start([4], (4,))
     site.wait_for(hosts, voters)
     step = f"restart h4 with `--join {','.join(f'10.0.0.{it}:7790' for it in voters)}`"
-    for words in (DANGER, step):
-        until(f"status to say {words!r}", lambda words=words: all(words in site.status(it) for it in hosts))
+    site.wait_for_words(DANGER, hosts)
+    site.wait_for_words(step, hosts)
     site.stop(4)
     site.start([4], voters)
     until("a healthy cluster", site.is_healthy)
@@ -183,7 +189,9 @@ def leftover(site: Site) -> None:
     """One of the README's local members still runs, and keeps no member without --join from starting."""
     common = f"--cluster shop {site.lab.security}"
     voters = ",".join(f"127.0.0.1:779{it}" for it in range(3))
-    flags = [f"--name m{it} --bind 127.0.0.1:779{it} --http 127.0.0.1:778{it} --join {voters}" for it in range(3)]
+    flags = [
+        f"--name m{it} --bind 127.0.0.1:779{it} --http 127.0.0.1:778{it} --join {voters}" for it in range(3)
+    ]
     members = [spawn("local", f"gms run {common} {it}") for it in flags]
     sh("gms wait --members 3 --ready --timeout 50s 2>&1")
     for member in members[:2]:
