@@ -55,7 +55,8 @@ fn of_searches(check: &str, own_line: Option<&str>, variable: &str) -> Option<St
     let cure = if search.finds(&own_line.replace(check, "")) {
         "search for the program's name alone, as with pidof, or begin the pattern with ^".into()
     } else {
-        format!("set the check in gms.toml or {variable}, and not with a flag")
+        let key = variable.trim_start_matches("GMS_").to_lowercase();
+        format!("set the check as {key} in gms.toml or in {variable}, and not with a flag")
     };
     Some(format!("the health check finds its pattern in the command line of gms itself: {cure}"))
 }
