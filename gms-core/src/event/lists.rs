@@ -121,7 +121,7 @@ impl Lists<'_> {
             format!("restart this member with `--join {join}`")
         };
         // Only its memory of that cluster keeps it from founding its own.
-        let danger = if self.is_listed { ", so a restart could run jobs twice" } else { "" };
+        let danger = if self.is_listed { ", so a restart with this list could run jobs twice" } else { "" };
         if theirs.len() > 1 {
             return JoinHint {
                 what: format!("{at} is in a working cluster with other voters{danger}"),
