@@ -6,12 +6,15 @@
 
 use std::io;
 use std::process::{Output, Stdio};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
 
 use rustix::process::Pid;
 use tokio::process::{Child, Command};
 
 static LIST: RwLock<List> = RwLock::new(List { children: Vec::new(), groups: Vec::new(), is_complete: true });
+
+/// The listed children once more. Unlike the list, this can be read while another thread starts a child.
+static STARTED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
 pub(super) struct List {
     pub(super) children: Vec<Pid>,
@@ -38,6 +41,10 @@ pub(super) fn try_list() -> Option<RwLockReadGuard<'static, List>> {
     }
 }
 
+pub(super) fn started() -> MutexGuard<'static, Vec<Pid>> {
+    STARTED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Keeps a child in the list, until this is dropped.
 pub(crate) struct Awaited(pub(crate) Pid);
 
@@ -48,6 +55,7 @@ impl Awaited {
         let pid =
             child.id().and_then(|id| Pid::from_raw(id.cast_signed())).expect("nobody has waited for it");
         list.children.push(pid);
+        started().push(pid);
         Ok((child, Self(pid)))
     }
 
@@ -57,6 +65,7 @@ impl Awaited {
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let awaited = Self(Pid::from_child(&child));
         list.children.push(awaited.0);
+        started().push(awaited.0);
         drop(list);
         child.wait_with_output()
     }
@@ -72,5 +81,6 @@ impl Drop for Awaited {
         let mut list = list_mut();
         list.children.retain(|pid| *pid != self.0);
         list.groups.retain(|group| *group != self.0);
+        started().retain(|pid| *pid != self.0);
     }
 }

@@ -249,7 +249,7 @@ fn is_of_program(pid: Pid) -> Option<bool> {
     }
     let group = Stat::of(pid).and_then(|stat| Pid::from_raw(stat.group.try_into().ok()?));
     let is_hook = |hook: &Pid| *hook == pid || Some(*hook) == group;
-    if awaited::try_list().is_some_and(|list| list.children.iter().any(is_hook)) {
+    if awaited::started().iter().any(is_hook) {
         // A hook, or its orphan. Its environment is gone once it has ended, and hidden under `sudo`.
         return Some(false);
     }

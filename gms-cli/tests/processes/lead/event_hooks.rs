@@ -109,7 +109,9 @@ fn assert_spared(suffix: &str) {
     let work = "echo $$ > pid; while test -e go; do sleep 1; done";
     host.write_script(
         "hook",
-        &format!("#!/bin/sh\ntest -e starts || exit 0; exec env -i /bin/sh -c '{work}' {suffix}"),
+        &format!(
+            "#!/bin/sh\ntest -e starts && mkdir once || exit 0; exec env -i /bin/sh -c '{work}' {suffix}"
+        ),
     );
     let lead = host.spawn(&format!(r#"{} --on-event ./hook -- sh -c "$WORK""#, host.lead_as_member("b")));
     host.program(0);
