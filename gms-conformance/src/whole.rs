@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_core::transport::{Destination, Incoming, ProbeReply, SendFailure, Transport as _, TransportError};
+use tokio::time::{Instant, timeout_at};
 
 use crate::Kind;
 use crate::tools::*;
@@ -73,14 +74,17 @@ pub async fn many_peers(kind: &impl Kind) {
     let mut batch: Vec<_> = peers.iter().map(|peer| datagram(addr(peer), "to each")).collect();
     one.send(&mut batch).await.unwrap();
     // One deadline for all: a busy machine loses many of them, and a wait for each would add up to minutes.
-    let deadline = tokio::time::Instant::now() + LONG / 6;
+    let first_deadline = Instant::now() + LONG / 6;
     for peer in &peers {
-        // A datagram may be lost where so many connections are made at once: not twice.
-        let first = tokio::time::timeout_at(deadline, until(peer, |i| is_datagram(i, b"to each"))).await;
-        if first.is_err() {
-            one.send(&mut vec![datagram(addr(peer), "to each")]).await.unwrap();
-            until(peer, |i| is_datagram(i, b"to each")).await;
-        }
+        // Datagrams may be lost while so many connections are made at once. So they repeat, like heartbeats.
+        let mut deadline = first_deadline;
+        in_time(async {
+            while timeout_at(deadline, until(peer, |i| is_datagram(i, b"to each"))).await.is_err() {
+                one.send(&mut vec![datagram(addr(peer), "to each")]).await.unwrap();
+                deadline = Instant::now() + SHORT;
+            }
+        })
+        .await;
         peer.send(&mut vec![datagram(addr(&*one), "from each")]).await.unwrap();
     }
     let mut heard = 0;
