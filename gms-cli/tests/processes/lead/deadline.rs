@@ -178,8 +178,8 @@ fn the_callers_group_is_spared() {
     host.wait_for("log", "spared");
 }
 
-/// Kills the first `killed` processes of an owner at once. Returns whether the role had to wait.
-fn must_wait(program: &str, killed: usize) -> bool {
+/// Kills the first `killed` processes of an owner at once. Returns what `gms why` says of it and its job.
+fn kill_owner(program: &str, killed: usize) -> String {
     let host = Host::start();
     let job = host.spawn(&format!("{} -- {program}", host.lead_as_member("b")));
     let program = if program.contains("setsid") { workers(&host, &job, 0)[1] } else { host.program(0).0 };
@@ -192,7 +192,7 @@ fn must_wait(program: &str, killed: usize) -> bool {
     host.wait_for("log", "took over");
     expect_end(program);
     host.member.wait_answer("GET /v1/explain/b", |story| story["is_member"] == false);
-    host.once("gms why b", 0, "").contains("Its jobs waited")
+    host.once("gms why b", 0, "") + &host.once("gms why --role x", 0, "")
 }
 
 #[test]
@@ -202,7 +202,16 @@ fn only_certain_deaths_are_proof() {
     let quick = r#"sh -c 'sh -c "$WORK" & setsid sh -c "$WORK" & wait'"#;
     let cases = [(plain, 3, false), (quick, 3, true), (quick, 1, false)];
     side_by_side(cases, |(program, killed, expected)| {
-        assert_eq!(must_wait(program, killed), expected, "{killed} of {program}");
+        let said = kill_owner(program, killed);
+        let has_proof = said.contains("its connection broke");
+        assert_eq!(has_proof, !expected, "{killed} of {program}: {said}");
+        // If the final check is slow, the job already waits for its silent owner, and the removal adds no wait.
+        let was_waiting = expected && said.contains("b was cut off");
+        assert_eq!(
+            said.contains("Its jobs waited") || was_waiting,
+            expected,
+            "{killed} of {program}: {said}"
+        );
     });
 }
 
