@@ -137,7 +137,9 @@ def moved_worker(voters: Hosts, flags: str, site: Site) -> None:
     """Both clusters stay healthy."""
     site.lab.flags += flags
     theirs = (11, 12, 13)
-    site.start((*voters, 4), voters)
+    site.start(voters, voters)
+    # Status would rightly miss the only standby of a sole voter's job.
+    site.start([4], voters, has_job=len(voters) > 1)
     site.start(theirs, theirs, has_job=False)
     site.wait_for((*voters, 4), voters)
     site.wait_for(theirs, theirs)
