@@ -188,6 +188,8 @@ ROWS = {
         "this member with",
         "3",
         founders=2,
+        # The doctor asks only the hosts in --join, and none of those is in the working cluster.
+        sources=("log", "status"),
     ),
     "typo_before_any_cluster": Row(
         {1: "123", 3: "139"}, 1, "each voter lists all voters, itself too", "123", then={3: "123", 2: "123"}
