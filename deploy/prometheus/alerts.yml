@@ -167,23 +167,23 @@ groups:
           description: A member can't catch up. Compare `gms view` at the members.
 
       - alert: GmsNotServing
-        # A member that is cut off has old results. Members older than 0.1.11 only count, and name nobody.
+        # A member that is cut off has old results.
         expr: >
-          max by (cluster, peer) (gms_out_of_service and ignoring (peer) gms_ready == 1) > 0
-          or (
-            max by (cluster, state)
-            (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
-            unless on (cluster) gms_out_of_service
-          )
+          max by (cluster, state)
+          (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
+          # The names come from a query, because routes and silences match on the labels.
+          # Members older than 0.1.11 only count, and name nobody.
           summary: >-
-            {{ with $labels.peer }}{{ . }} is out of service in cluster {{ $labels.cluster }}
-            {{- else }}Members of cluster {{ $labels.cluster }} are {{ $labels.state }}{{ end }}
-          description: >-
-            {{ with $labels.peer }}`gms why {{ . }}`{{ else }}`gms members` names them, and `gms why MEMBER`{{ end }}
-            says what to do.
+            Members of cluster {{ $labels.cluster }} are {{ $labels.state }}
+            {{- $out := printf "gms_out_of_service{cluster=%q} == 1" $labels.cluster }}
+            {{- $peers := printf "max by (peer) (%s and ignoring (peer) gms_ready == 1)" $out | query }}
+            {{- range $i, $it := sortByLabel "peer" $peers }}
+            {{- if $i }}, {{ else }}; out of service: {{ end }}{{ $it.Labels.peer }}
+            {{- end }}
+          description: "`gms members` names them, and `gms why MEMBER` says what to do."
 
       - alert: GmsServiceFlapping
         # Most members must agree, because one with a bad link sees all others come and go.

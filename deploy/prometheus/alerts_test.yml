@@ -394,6 +394,9 @@ tests:
       - { series: 'gms_ready{cluster="orders",member="a"}', values: 1x10 }
       - { series: 'gms_services{cluster="orders",member="a",state="failing"}', values: 1x10 }
       - { series: 'gms_out_of_service{cluster="orders",member="a",peer="fails"}', values: 0 1x9 }
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="also-fails"}', values: 0 1x9 }
+      - { series: 'gms_out_of_service{cluster="shop",member="a",peer="elsewhere"}', values: 1x10 }
+      - { series: 'gms_ready{cluster="shop",member="a"}', values: 1x10 }
       - { series: 'gms_out_of_service{cluster="orders",member="a",peer="flaps"}', values: 0 1 0 1 0 1 0 1 0 }
       - { series: 'gms_out_of_service{cluster="orders",member="a",peer="restarts"}', values: 0 1 0x8 }
       # Only c has a bad link, and d is cut off.
@@ -405,10 +408,10 @@ tests:
       - alertname: GmsNotServing
         eval_time: 8m
         exp_alerts:
-          - exp_labels: { cluster: orders, peer: fails, severity: warning }
+          - exp_labels: { cluster: orders, state: failing, severity: warning }
             exp_annotations:
-              summary: fails is out of service in cluster orders
-              description: "`gms why fails` says what to do."
+              summary: "Members of cluster orders are failing; out of service: also-fails, fails"
+              description: "`gms members` names them, and `gms why MEMBER` says what to do."
       - alertname: GmsServiceFlapping
         eval_time: 8m
         exp_alerts:
