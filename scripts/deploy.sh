@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Checks the files in deploy: validates the Kubernetes manifests, and runs deploy/tests on the Docker engine.
+# It also lints testing/labs.
 # It pulls no image. It makes gms-test-base from this system's release, whose C library fits the program.
 #
 # Usage: scripts/deploy.sh TOOLS GMS [TEST...]    TOOLS is a folder that keeps Python tools, and GMS is the program.
@@ -38,9 +39,14 @@ install_tools() {
     fi
 }
 
-lint() {    "$tools/bin/ruff" check deploy/tests
-    "$tools/bin/ruff" format --check deploy/tests
-    "$tools/bin/mypy" --strict --cache-dir "$tools/cache" deploy/tests
+lint() {
+    local folder
+    # Each folder has a module `released`, and mypy refuses two of one name.
+    for folder in deploy/tests testing/labs; do
+        "$tools/bin/ruff" check $folder
+        "$tools/bin/ruff" format --check $folder
+        "$tools/bin/mypy" --strict --cache-dir "$tools/cache/$folder" $folder
+    done
     "$tools/bin/kubernetes-validate" --strict deploy/{kubernetes,sidecars}/*.yaml deploy/replicas/kubernetes.yaml
 }
 

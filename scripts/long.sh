@@ -125,10 +125,10 @@ programs() {
     test_step 10m "programs: benchmarks run" testing/gms-trials/benchmarks -- --ignored --test-threads 2
     is_root || { not_here "programs: followers, cron and containers" "needs root" && return; }
     install_promtool
-    python_step 10m "programs: Prometheus and the README" deploy/tests/followers.py "$gms"
-    python_step 20m "programs: HAProxy" deploy/tests/balancer.py "$gms"
+    python_step 10m "programs: Prometheus and the README" testing/labs/followers.py "$gms"
+    python_step 20m "programs: HAProxy" testing/labs/balancer.py "$gms"
     unpack cron usr/sbin/cron
-    python_step 10m "programs: beside Debian's cron" deploy/tests/cron_compare.py "$gms" "$unpacked"
+    python_step 10m "programs: beside Debian's cron" testing/labs/cron_compare.py "$gms" "$unpacked"
     has_docker || { not_here "programs: containers" "needs a Docker engine" && return; }
     # This also makes the image for the next step.
     python_step 10m "programs: containers, image" \
@@ -173,7 +173,7 @@ replicas() {
     is_root || { not_here "replicas: all" "needs root" && return; }
     compile
     released 0.1.5
-    python_step 20m "replicas: all" env JOINS=80 deploy/tests/replicas.py "$gms"
+    python_step 20m "replicas: all" env JOINS=80 testing/labs/replicas.py "$gms"
 }
 
 # Second clusters, and members only. Beside the part above, they would starve its members on two slow cores.
@@ -181,21 +181,21 @@ reunions() {
     is_root || { not_here "reunions: all" "needs root" && return; }
     compile
     released_since 0.1.6
-    python_step 20m "reunions: all" env AT_ONCE=6 deploy/tests/reunions.py "$gms"
+    python_step 20m "reunions: all" env AT_ONCE=6 testing/labs/reunions.py "$gms"
 }
 
 # Each half-right --join, rolled out to a running cluster.
 rollouts() {
     is_root || { not_here "rollouts: all" "needs root" && return; }
     compile
-    python_step 20m "rollouts: all" deploy/tests/rollouts.py "$gms"
+    python_step 20m "rollouts: all" testing/labs/rollouts.py "$gms"
 }
 
 # New voters in --join, and neighbouring clusters, through a second failure.
 lists() {
     is_root || { not_here "lists: all" "needs root" && return; }
     compile
-    python_step 20m "lists: all" deploy/tests/lists.py "$gms"
+    python_step 20m "lists: all" testing/labs/lists.py "$gms"
 }
 
 # Zones that lose their network again and again. Its deadlines need the whole machine.
@@ -203,8 +203,8 @@ outages() {
     is_root || { not_here "outages: all" "needs root" && return; }
     compile
     released 0.1.8
-    python_step 20m "outages: all" env AT_ONCE=4 deploy/tests/outages.py "$gms"
-    python_step 10m "outages: sockets" deploy/tests/sockets.py "$gms"
+    python_step 20m "outages: all" env AT_ONCE=4 testing/labs/outages.py "$gms"
+    python_step 10m "outages: sockets" testing/labs/sockets.py "$gms"
 }
 
 # Renews certificates and replaces the CA under a running job, also with one host that is wrong.
@@ -212,16 +212,16 @@ certificates() {
     is_root || { not_here "certificates: all" "needs root" && return; }
     compile
     released 0.1.8
-    python_step 15m "certificates: all" deploy/tests/certificates.py "$gms"
+    python_step 15m "certificates: all" testing/labs/certificates.py "$gms"
 }
 
 # Does what `gms status` advises, after each fault in each mode.
 advice() {
     is_root || { not_here "advice: all" "needs root" && return; }
     compile
-    python_step 20m "advice: all" env AT_ONCE=10 deploy/tests/advice.py "$gms"
-    python_step 20m "advice: networks" env AT_ONCE=10 deploy/tests/networks.py "$gms"
-    python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" deploy/tests/embedded.py "$gms"
+    python_step 20m "advice: all" env AT_ONCE=10 testing/labs/advice.py "$gms"
+    python_step 20m "advice: networks" env AT_ONCE=10 testing/labs/networks.py "$gms"
+    python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" testing/labs/embedded.py "$gms"
 }
 
 # Together, these could take over 20 minutes.
@@ -370,14 +370,14 @@ joins() {
     is_root || { not_here "joins: both transports" "needs root" && return; }
     release_files
     python_step 20m "joins: both transports" \
-        deploy/tests/replicas.py "$target"/long/dist/gms-*-linux many_joins many_joins_over_quic
+        testing/labs/replicas.py "$target"/long/dist/gms-*-linux many_joins many_joins_over_quic
 }
 
 # Kills among distant hosts: with a lost SYN, without TCP, and around a renewal.
 kills() {
     is_root || { not_here "kills: all" "needs root" && return; }
     release_files
-    python_step 20m "kills: all" deploy/tests/kills.py "$target"/long/dist/gms-*-linux \
+    python_step 20m "kills: all" testing/labs/kills.py "$target"/long/dist/gms-*-linux \
         lost-syn-udp lost-syn-quic no-tcp renewal renewal-no-icmp renewed-restart
     sed 's/^/     /' "$log"
 }
@@ -386,7 +386,7 @@ kills() {
 gray() {
     is_root || { not_here "gray: all" "needs root" && return; }
     release_files
-    python_step 20m "gray: all" env AT_ONCE=6 deploy/tests/gray.py "$target"/long/dist/gms-*-linux
+    python_step 20m "gray: all" env AT_ONCE=6 testing/labs/gray.py "$target"/long/dist/gms-*-linux
     sed 's/^/     /' "$log"
 }
 
@@ -394,7 +394,7 @@ gray() {
 balancer() {
     is_root || { not_here "balancer: all" "needs root" && return; }
     release_files
-    python_step 20m "balancer: all" deploy/tests/failed_requests.py "$target"/long/dist/gms-*-linux
+    python_step 20m "balancer: all" testing/labs/failed_requests.py "$target"/long/dist/gms-*-linux
     sed 's/^/     /' "$log"
 }
 
@@ -427,7 +427,7 @@ large_steps() {
     release_files
     for scenario in "${@:2}"; do
         wanted "$1: $scenario" || continue
-        python_step 10m "$1: $scenario" deploy/tests/large.py "$target"/long/dist/gms-*-linux "$scenario"
+        python_step 10m "$1: $scenario" testing/labs/large.py "$target"/long/dist/gms-*-linux "$scenario"
         sed 's/^/     /' "$log"
     done
 }

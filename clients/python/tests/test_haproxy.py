@@ -13,7 +13,7 @@ from select import select
 from gms_client import Client, Unavailable
 from support import DEADLINE, ROOT, Case, Member, Process, T, eventually, gms
 
-sys.path.append(str(ROOT / "deploy/tests"))
+sys.path.append(str(ROOT / "testing/labs"))
 import lab
 
 HOSTS = (1, 2, 3)

@@ -41,7 +41,7 @@ async fn program() {
     gms.role("job").unwrap().run(Duration::from_secs(1), work).await.unwrap();
 }
 
-/// Stands in for `gms run` in `deploy/tests/embedded.py`. It reads no events, so only the library logs.
+/// Stands in for `gms run` in `testing/labs/embedded.py`. It reads no events, so only the library logs.
 #[tokio::test]
 #[ignore = "other tests run it as a process"]
 async fn program_that_only_logs() {

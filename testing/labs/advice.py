@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Breaks three hosts in one way after another, and follows the advice of plain `gms status`.
 
-Usage: deploy/tests/advice.py GMS [CASE...]    Needs root, iproute2 and nftables.
+Usage: testing/labs/advice.py GMS [CASE...]    Needs root, iproute2 and nftables.
 
 Each row of TABLE runs in its modes, at the first start or in a running cluster. Status must name the fault on
 both sides, and must not turn healthy again before the cure. Its step must lead to one healthy cluster.

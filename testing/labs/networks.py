@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Starts hosts with two networks and hosts behind NAT, and follows the advice on their addresses.
 
-Usage: deploy/tests/networks.py GMS [CASE...]    Needs root, iproute2 and nftables.
+Usage: testing/labs/networks.py GMS [CASE...]    Needs root, iproute2 and nftables.
 
 These are further rows of advice.py. The operator reads only one of status, the log and the doctor, and pastes
 each --advertise that it prints. That must lead to one healthy cluster with the intended voters.

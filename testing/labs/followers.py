@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs blocks of the README and of the guides to members, replicas and cron on hosts in network namespaces.
 
-Usage: deploy/tests/followers.py GMS [CHECK...]    Needs root, promtool, curl and jq.
+Usage: testing/labs/followers.py GMS [CHECK...]    Needs root, promtool, curl and jq.
 """
 
 import json

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Replaces, cuts off and restarts identical replicas (`--join any:web`) in network namespaces.
 
-Usage: deploy/tests/replicas.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
+Usage: testing/labs/replicas.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 A service runs throughout. It must have one owner at a time and rising tokens, and each scenario must end
 with a healthy status. A failed scenario keeps its logs. Variables:

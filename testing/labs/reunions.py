@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Gives replicas a second cluster or a chance to start one, and takes clusters with --members-only apart.
 
-Usage: deploy/tests/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
+Usage: testing/labs/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
 Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
 only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6, or the same for a later release.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Gives programs that embed GMS the first-start faults of advice.py, and reads their logs.
 
-Usage: GMS_EMBEDDED=PROGRAM deploy/tests/embedded.py GMS [CASE...]    Needs root, iproute2 and nftables.
+Usage: GMS_EMBEDDED=PROGRAM testing/labs/embedded.py GMS [CASE...]    Needs root, iproute2 and nftables.
 
 PROGRAM is the compiled test `netns` of gms-cli, which takes the place of `gms run`. It serves no status and
 reads no events, so the library's log alone must name each fault.

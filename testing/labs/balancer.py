@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the blocks of docs/guide/haproxy.md against a real HAProxy, under 100 requests a second.
 
-Usage: deploy/tests/balancer.py GMS [CHECK...]    Needs root, haproxy, jq, socat and curl.
+Usage: testing/labs/balancer.py GMS [CHECK...]    Needs root, haproxy, jq, socat and curl.
 Hosts 4 to 8 are the backends, and 9 is the balancer. Each check has its own namespaces.
 """
 
