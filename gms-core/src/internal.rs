@@ -35,13 +35,13 @@ pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
 #[cfg(feature = "runtime")]
+pub use crate::runtime::address::host_name::HostName;
+#[cfg(feature = "runtime")]
+pub use crate::runtime::address::sources::TwoSources;
+#[cfg(feature = "runtime")]
 pub use crate::runtime::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
-pub use crate::runtime::host_name::HostName;
-#[cfg(feature = "runtime")]
 pub use crate::runtime::outsider::Outsider;
-#[cfg(feature = "runtime")]
-pub use crate::runtime::sources::TwoSources;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};

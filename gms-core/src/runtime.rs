@@ -24,7 +24,7 @@ mod builder;
 mod serving;
 mod shutdown;
 
-mod advertise;
+pub(crate) mod address;
 mod alarm;
 pub(crate) mod blocked_udp;
 mod choices;
@@ -38,29 +38,23 @@ mod errors;
 mod events;
 mod followers;
 mod handle;
-pub(crate) mod host_name;
-mod interfaces;
 mod kill_timer;
 mod lease;
-mod lifetimes;
 mod listing;
 mod lock;
 mod measures;
 mod member_log;
 mod members;
-mod network;
 pub(crate) mod outsider;
 mod overheard;
 mod priority;
 mod questions;
 mod quiet_log;
 mod request;
-mod resolve;
 mod role;
 mod seat_watch;
 mod seeds;
 mod shared;
-pub(crate) mod sources;
 mod state_dir;
 mod stats;
 #[cfg(test)]
@@ -73,7 +67,8 @@ mod watchdog_state;
 
 pub use crate::followers::list::Departure;
 pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
-pub use advertise::{Advertise, choose_address};
+pub use address::advertise::{Advertise, choose_address};
+pub use address::network::{Network, NetworkError};
 pub use builder::Builder;
 pub use client::ClientClaim;
 #[doc(hidden)]
@@ -84,7 +79,6 @@ pub use handle::Gms;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
 pub use members::{MemberChange, MemberStream};
-pub use network::{Network, NetworkError};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use role::{JobError, JobResult, Reporter, Role, Shards};

@@ -11,7 +11,7 @@ use crate::engine::SetupError;
 use crate::event::{JoinFailure, StopReason};
 use crate::member::RecordFault;
 use crate::roles::OptionError;
-use crate::runtime::network::NetworkError;
+use crate::runtime::address::network::NetworkError;
 use crate::seeds::SeedError;
 
 /// An error returned by [`Builder::start`](crate::Builder::start) and

@@ -7,8 +7,8 @@ use std::sync::{Arc, mpsc};
 
 use crate::engine::Engine;
 use crate::membership::replicas::lookups::Answer;
+use crate::runtime::address::resolve::Lookup;
 use crate::runtime::request::{Request, RequestQueue};
-use crate::runtime::resolve::Lookup;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 

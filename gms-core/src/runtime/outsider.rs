@@ -12,7 +12,7 @@ use crate::event::hints::{AdvertiseHint, open_port};
 use crate::member::canonical;
 use crate::membership::seed_table::replies::Reply;
 use crate::message::ClusterInfo;
-use crate::runtime::advertise::is_local;
+use crate::runtime::address::advertise::is_local;
 use crate::seeds::{SeedName, quorum};
 
 /// What a process outside its cluster knows. The member and `gms doctor` both judge by it.

@@ -13,10 +13,10 @@ use crate::member::canonical;
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapProgress, ReplicaReport};
 use crate::membership::seed_plan::Target;
+use crate::runtime::address::resolve;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::request::Request;
-use crate::runtime::resolve;
 use crate::seeds::{BootstrapError, Bootstrapped, SeedList, SeedName, SeedProgress};
 
 /// How often a bootstrap asks for its result, which also keeps it from lapsing.

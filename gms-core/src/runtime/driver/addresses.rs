@@ -26,7 +26,7 @@ use crate::engine::seat_guard::wait_for_seed_name;
 use crate::event::hints::{LEAVE_LOOPBACK, on_loopback};
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
-use crate::runtime::advertise;
+use crate::runtime::address::advertise;
 use crate::runtime::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
 use crate::seeds::SeedName;

@@ -6,8 +6,8 @@
 use std::net::SocketAddr;
 
 use crate::io::{Destination, Input, Misfit};
-use crate::runtime::advertise::{self, ANYWHERE_V4, ANYWHERE_V6};
-use crate::runtime::interfaces::route_to;
+use crate::runtime::address::advertise::{self, ANYWHERE_V4, ANYWHERE_V6};
+use crate::runtime::address::interfaces::route_to;
 use crate::time::Timestamp;
 
 use super::Driver;

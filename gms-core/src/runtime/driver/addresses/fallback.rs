@@ -10,8 +10,8 @@
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use crate::runtime::address::sources::{Admitted, TwoSources};
 use crate::runtime::driver::Driver;
-use crate::runtime::sources::{Admitted, TwoSources};
 use crate::time::Timestamp;
 
 /// The least time between the starts of two comparisons.

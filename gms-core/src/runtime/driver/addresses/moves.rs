@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use crate::event::StopReason;
 use crate::io::Input;
 use crate::member::Endpoint;
-use crate::runtime::advertise;
+use crate::runtime::address::advertise;
 use crate::runtime::driver::Driver;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;

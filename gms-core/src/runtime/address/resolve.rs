@@ -19,8 +19,8 @@ use crate::clock;
 use crate::event::SharedSeedName;
 use crate::member::canonical;
 use crate::model::small_map::SmallMap;
-use crate::runtime::advertise;
-use crate::runtime::advertise::is_local;
+use crate::runtime::address::advertise;
+use crate::runtime::address::advertise::is_local;
 use crate::seeds::SeedName;
 
 /// The initial interval between two lookups of a name.
@@ -33,15 +33,15 @@ const REFRESH_AFTER_REQUEST: Duration = Duration::from_secs(2);
 const FIRST_WAIT: Duration = Duration::from_secs(3);
 
 /// A function that resolves a host and port. It may block.
-pub(super) type Lookup = Arc<dyn Fn(&str, u16) -> io::Result<Vec<SocketAddr>> + Send + Sync>;
+pub(in crate::runtime) type Lookup = Arc<dyn Fn(&str, u16) -> io::Result<Vec<SocketAddr>> + Send + Sync>;
 
 /// The system's resolver.
-pub(super) fn system_lookup() -> Lookup {
+pub(in crate::runtime) fn system_lookup() -> Lookup {
     Arc::new(|name, port| Ok((name, port).to_socket_addrs()?.map(canonical).collect()))
 }
 
 /// The system's resolver, without the IPv6 addresses of names that IPv4 reaches.
-pub(super) fn ipv4_first_lookup() -> Lookup {
+pub(in crate::runtime) fn ipv4_first_lookup() -> Lookup {
     let lookup = system_lookup();
     Arc::new(move |name, port| lookup(name, port).map(advertise::prefer_ipv4))
 }
@@ -49,7 +49,7 @@ pub(super) fn ipv4_first_lookup() -> Lookup {
 /// Resolves all seeds once, in parallel. Blocks for at most [`FIRST_WAIT`].
 ///
 /// A name that does not resolve gets the address that `fallback` has for it.
-pub(super) fn resolve_once(
+pub(in crate::runtime) fn resolve_once(
     seeds: &[SeedName],
     lookup: &Lookup,
     fallback: impl Fn(&SeedName) -> Option<SocketAddr>,
@@ -91,7 +91,7 @@ struct Resolving {
 }
 
 /// Keeps the addresses of host names current.
-pub(super) struct Resolver {
+pub(in crate::runtime) struct Resolver {
     names: SmallMap<SeedName, Resolving>,
     local: LocalAddresses,
     lookup: Lookup,
@@ -101,7 +101,7 @@ pub(super) struct Resolver {
 
 impl Resolver {
     /// A resolver without names.
-    pub(super) fn new(local: LocalAddresses, lookup: Lookup) -> Self {
+    pub(in crate::runtime) fn new(local: LocalAddresses, lookup: Lookup) -> Self {
         let (found, results) = mpsc::unbounded_channel();
         Self { names: SmallMap::new(), local, lookup, found, results }
     }
@@ -111,7 +111,7 @@ impl Resolver {
     /// # Errors
     ///
     /// A thread can't be started.
-    pub(super) fn follow(&mut self, seeds: &[SeedName]) -> io::Result<()> {
+    pub(in crate::runtime) fn follow(&mut self, seeds: &[SeedName]) -> io::Result<()> {
         self.names.retain(|name, _| seeds.contains(name));
         for name in seeds.iter().filter(|name| name.address().is_none()) {
             if self.names.contains_key(name) {
@@ -130,7 +130,7 @@ impl Resolver {
 
     /// Waits for the next successful lookup, forever if there are no names. This method is cancel
     /// safe.
-    pub(super) async fn wait(&mut self) {
+    pub(in crate::runtime) async fn wait(&mut self) {
         match self.results.recv().await {
             Some((name, addresses)) => self.note(&name, addresses),
             None => std::future::pending().await,
@@ -138,7 +138,7 @@ impl Resolver {
     }
 
     /// Returns the chosen address of each name that is resolved so far.
-    pub(super) fn addresses(&mut self) -> Vec<(SeedName, SocketAddr)> {
+    pub(in crate::runtime) fn addresses(&mut self) -> Vec<(SeedName, SocketAddr)> {
         while let Ok((name, addresses)) = self.results.try_recv() {
             self.note(&name, addresses);
         }
@@ -146,17 +146,17 @@ impl Resolver {
     }
 
     /// The names that lead to this member and elsewhere.
-    pub(super) fn shared_names(&self) -> Vec<SharedSeedName> {
+    pub(in crate::runtime) fn shared_names(&self) -> Vec<SharedSeedName> {
         self.names.values().filter_map(|known| known.shared.clone()).collect()
     }
 
     /// Every known address of a seed.
-    pub(super) fn all_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
+    pub(in crate::runtime) fn all_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
         self.names.get(seed).map_or_else(|| seed.address().into_iter().collect(), |known| known.all.clone())
     }
 
     /// Returns the addresses of a seed at which another process might listen.
-    pub(super) fn others_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
+    pub(in crate::runtime) fn others_of(&self, seed: &SeedName) -> Vec<SocketAddr> {
         let local = &self.local;
         let is_own = |addr: SocketAddr| {
             local.is_at(addr) || addr.ip().is_loopback() && local.listens_everywhere(addr.port())
@@ -168,7 +168,7 @@ impl Resolver {
 
     /// Updates the member's own address, and chooses each seed's address again, because the IP
     /// family may have changed.
-    pub(super) fn set_advertised(&mut self, advertised: SocketAddr) {
+    pub(in crate::runtime) fn set_advertised(&mut self, advertised: SocketAddr) {
         self.local.advertised = advertised;
         let resolved = self.names.iter().filter(|(_, known)| !known.all.is_empty());
         let resolved: Vec<_> = resolved.map(|(name, known)| (name.clone(), known.all.clone())).collect();
@@ -178,12 +178,12 @@ impl Resolver {
     }
 
     /// Resolves all names again, soon.
-    pub(super) fn refresh_all(&self) {
+    pub(in crate::runtime) fn refresh_all(&self) {
         self.names.keys().for_each(|name| self.look_up(name));
     }
 
     /// Resolves one name again, soon.
-    pub(super) fn look_up(&self, name: &SeedName) {
+    pub(in crate::runtime) fn look_up(&self, name: &SeedName) {
         if let Some(known) = self.names.get(name) {
             // If the channel is full, a lookup is already requested.
             let _ = known.wake.try_send(());
@@ -244,17 +244,17 @@ fn resolve_forever(
 
 /// This member's own addresses, used to choose among a seed's addresses and to detect shared names.
 #[derive(Debug)]
-pub(super) struct LocalAddresses {
-    pub(super) bound: SocketAddr,
-    pub(super) advertised: SocketAddr,
+pub(in crate::runtime) struct LocalAddresses {
+    pub(in crate::runtime) bound: SocketAddr,
+    pub(in crate::runtime) advertised: SocketAddr,
     /// The seed that this member is configured to be. That name never counts as shared.
-    pub(super) seat: Option<SeedName>,
+    pub(in crate::runtime) seat: Option<SeedName>,
 }
 
 impl LocalAddresses {
     /// A member that is reached where it is bound.
     #[cfg(test)]
-    pub(super) const fn at(addr: SocketAddr) -> Self {
+    pub(in crate::runtime) const fn at(addr: SocketAddr) -> Self {
         Self { bound: addr, advertised: addr, seat: None }
     }
 

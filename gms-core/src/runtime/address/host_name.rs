@@ -8,11 +8,11 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::member::Endpoint;
-use crate::runtime::advertise::{self, Advertise};
-use crate::runtime::interfaces::{has_interface, route_to};
-use crate::runtime::lifetimes::Lifetimes;
-use crate::runtime::network::{Network, NetworkError};
-use crate::runtime::resolve::{LocalAddresses, Lookup, Resolver};
+use crate::runtime::address::advertise::{self, Advertise};
+use crate::runtime::address::interfaces::{has_interface, route_to};
+use crate::runtime::address::lifetimes::Lifetimes;
+use crate::runtime::address::network::{Network, NetworkError};
+use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver};
 use crate::seeds::{SeedError, SeedName};
 
 /// A host name in `--advertise`, with an optional port.
@@ -111,14 +111,14 @@ impl fmt::Display for HostName {
 
 /// A member's own name, which a thread keeps resolving.
 #[derive(Debug)]
-pub(super) struct FollowedName {
+pub(in crate::runtime) struct FollowedName {
     host: HostName,
     resolver: Resolver,
 }
 
 impl FollowedName {
     /// Resolves the name, and returns the endpoint that it gives a transport on `bound`. Blocks meanwhile.
-    pub(super) fn start(
+    pub(in crate::runtime) fn start(
         host: HostName,
         lookup: Lookup,
         bound: Endpoint,
@@ -132,7 +132,7 @@ impl FollowedName {
     }
 
     /// Takes in the newest answer. If it `is_urgent`, asks for the next one at once.
-    pub(super) fn refresh(&mut self, is_urgent: bool) {
+    pub(in crate::runtime) fn refresh(&mut self, is_urgent: bool) {
         if let Err(error) = self.resolver.follow(std::slice::from_ref(&self.host.name)) {
             tracing::error!(target: "gms::seed_unresolved", %error, "the system gives no thread to resolve names");
         }
@@ -143,13 +143,17 @@ impl FollowedName {
     }
 
     /// Whether the name has stopped leading to `ip`. A failed lookup does not show that.
-    pub(super) fn has_left(&self, ip: IpAddr) -> bool {
+    pub(in crate::runtime) fn has_left(&self, ip: IpAddr) -> bool {
         let found = self.resolver.all_of(&self.host.name);
         !found.is_empty() && found.iter().all(|it| it.ip() != ip)
     }
 
     /// Returns the endpoint to which the name leads now, or why it gives none.
-    pub(super) fn endpoint(&self, bound: Endpoint, seeds: &[SocketAddr]) -> Result<Endpoint, NetworkError> {
+    pub(in crate::runtime) fn endpoint(
+        &self,
+        bound: Endpoint,
+        seeds: &[SocketAddr],
+    ) -> Result<Endpoint, NetworkError> {
         let chosen = self.host.choose(&self.resolver.all_of(&self.host.name), bound.addr.ip(), seeds)?;
         Ok(advertise::choose(bound, Some(chosen), &[]))
     }

@@ -12,9 +12,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::member::{Endpoint, canonical};
-use crate::runtime::interfaces::{Link, host_addresses, route_to};
-use crate::runtime::lifetimes::Lifetimes;
-use crate::runtime::network::{Network, NetworkError};
+use crate::runtime::address::interfaces::{Link, host_addresses, route_to};
+use crate::runtime::address::lifetimes::Lifetimes;
+use crate::runtime::address::network::{Network, NetworkError};
 
 /// Where peers reach this member, if not at the address that its transport is bound to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,12 +34,17 @@ impl From<SocketAddr> for Advertise {
 
 /// Documentation addresses (RFC 5737, RFC 3849). No network uses them, so they select the default
 /// route.
-pub(super) const ANYWHERE_V4: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
-pub(super) const ANYWHERE_V6: SocketAddr =
+pub(in crate::runtime) const ANYWHERE_V4: SocketAddr =
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
+pub(in crate::runtime) const ANYWHERE_V6: SocketAddr =
     SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9);
 
 /// The endpoint of a member whose transport is bound to `bound`.
-pub(super) fn choose(bound: Endpoint, advertise: Option<Advertise>, seeds: &[SocketAddr]) -> Endpoint {
+pub(in crate::runtime) fn choose(
+    bound: Endpoint,
+    advertise: Option<Advertise>,
+    seeds: &[SocketAddr],
+) -> Endpoint {
     match listed_ips(bound.addr, seeds).first() {
         Some(listed) if advertise.is_none() => fill(bound, |_| *listed),
         _ => choose_with(bound, advertise, seeds, &lasting_route_to),
@@ -49,7 +54,7 @@ pub(super) fn choose(bound: Endpoint, advertise: Option<Advertise>, seeds: &[Soc
 /// Picks any working interface for a cluster's only seed, if no route names one. The seed list has
 /// `names` entries, which resolve to `seeds`.
 //= docs/protocol.md#wr-23
-pub(super) fn guess(bound: Endpoint, names: usize, seeds: &[SocketAddr]) -> Option<Endpoint> {
+pub(in crate::runtime) fn guess(bound: Endpoint, names: usize, seeds: &[SocketAddr]) -> Option<Endpoint> {
     let wildcard = bound.addr.ip();
     // Debian resolves the host's own name to 127.0.1.1. But 127.0.0.1 asks for a cluster on one host.
     let is_own_name = |seed: &SocketAddr| matches!(seed.ip(), IpAddr::V4(ip) if ip.is_loopback() && ip != Ipv4Addr::LOCALHOST);
@@ -69,7 +74,7 @@ pub(super) fn guess(bound: Endpoint, names: usize, seeds: &[SocketAddr]) -> Opti
 }
 
 /// The endpoints on `network` that a transport bound to `bound` can have, best first.
-pub(super) fn on_network(
+pub(in crate::runtime) fn on_network(
     bound: Endpoint,
     network: &Network,
     seeds: &[SocketAddr],
@@ -137,7 +142,7 @@ fn fill(bound: Endpoint, ip: impl Fn(IpAddr) -> IpAddr) -> Endpoint {
 }
 
 /// The endpoint to advertise in place of `current`, if the routes of this moment give a better one.
-pub(super) fn choose_again(
+pub(in crate::runtime) fn choose_again(
     bound: Endpoint,
     current: SocketAddr,
     seeds: &[SocketAddr],
@@ -206,12 +211,12 @@ const fn is_stopgap(ip: IpAddr) -> bool {
 }
 
 /// Whether a socket that is bound to `bound` can send to `target`: `::` also speaks IPv4.
-pub(super) fn speaks(bound: IpAddr, target: IpAddr) -> bool {
+pub(in crate::runtime) fn speaks(bound: IpAddr, target: IpAddr) -> bool {
     bound == Ipv6Addr::UNSPECIFIED || bound.to_canonical().is_ipv4() == target.is_ipv4()
 }
 
 /// Drops the IPv6 addresses of a name if this host has a route to one of its IPv4 addresses.
-pub(super) fn prefer_ipv4(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+pub(in crate::runtime) fn prefer_ipv4(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let is_localhost = addresses.iter().all(|addr| addr.ip().is_loopback());
     let counts = |addr: &SocketAddr| addr.is_ipv4() && addr.ip().is_loopback() == is_localhost;
     if addresses.iter().any(|addr| counts(addr) && route_to(*addr).is_some()) {
@@ -221,12 +226,12 @@ pub(super) fn prefer_ipv4(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
 }
 
 /// Returns whether `addr` is useless to other hosts: it is loopback, or this host no longer has it.
-pub(super) fn is_lost(addr: SocketAddr) -> bool {
+pub(in crate::runtime) fn is_lost(addr: SocketAddr) -> bool {
     addr.ip().is_loopback() || !is_local(addr)
 }
 
 /// Returns whether this host has the address. Sends nothing.
-pub(super) fn is_local(addr: SocketAddr) -> bool {
+pub(in crate::runtime) fn is_local(addr: SocketAddr) -> bool {
     let mut any_port = addr;
     any_port.set_port(0);
     // Also connect, because with `ip_nonlocal_bind` any address can be bound. Over IPv6 that
@@ -241,7 +246,7 @@ fn lasting_route_to(target: SocketAddr) -> Option<IpAddr> {
 }
 
 /// The source of the route to `target`, if other hosts can reach it and it has the family of `own`.
-pub(super) fn routed_source(own: IpAddr, target: SocketAddr) -> Option<IpAddr> {
+pub(in crate::runtime) fn routed_source(own: IpAddr, target: SocketAddr) -> Option<IpAddr> {
     sources(own, &[target], &lasting_route_to).pop()
 }
 

@@ -15,8 +15,8 @@ use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::runtime::advertise::{self, ANYWHERE_V4, ANYWHERE_V6};
-use crate::runtime::interfaces::{Link, host_addresses};
+use crate::runtime::address::advertise::{self, ANYWHERE_V4, ANYWHERE_V6};
+use crate::runtime::address::interfaces::{Link, host_addresses};
 
 /// How long a connection may take. The kernel repeats a lost first packet after one second.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +32,7 @@ pub struct TwoSources {
 
 /// The sources from which a seed accepts connections. Among several seeds, the last kind decides.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Admitted {
+pub(in crate::runtime) enum Admitted {
     Neither,
     Both,
     OnlyRouted,
@@ -78,7 +78,7 @@ impl TwoSources {
     }
 
     //= docs/protocol.md#wr-23
-    pub(super) async fn compare(&self) -> Admitted {
+    pub(in crate::runtime) async fn compare(&self) -> Admitted {
         let tests: JoinSet<_> =
             self.routes.iter().map(|(seed, routed)| compare_at(*seed, self.own.ip(), *routed)).collect();
         tests.join_all().await.into_iter().max().unwrap_or(Admitted::Neither)

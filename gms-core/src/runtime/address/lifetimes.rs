@@ -42,32 +42,32 @@ impl Entry {
 }
 
 /// What the kernel knows about the lifetimes of this host's addresses.
-pub(super) struct Lifetimes(Vec<Entry>);
+pub(in crate::runtime) struct Lifetimes(Vec<Entry>);
 
 impl Lifetimes {
     /// Reads the kernel's table. Without it, every address counts as lasting.
-    pub(super) fn read() -> Self {
+    pub(in crate::runtime) fn read() -> Self {
         Self::parse(&gms_text::read_plain(Path::new(TABLE), gms_text::limits::TEXT).unwrap_or_default())
     }
 
-    pub(super) fn parse(table: &str) -> Self {
+    pub(in crate::runtime) fn parse(table: &str) -> Self {
         Self(table.lines().filter_map(Entry::parse).collect())
     }
 
     /// Returns whether `ip` is temporary or deprecated.
-    pub(super) fn is_short_lived(&self, ip: IpAddr) -> bool {
+    pub(in crate::runtime) fn is_short_lived(&self, ip: IpAddr) -> bool {
         self.0.iter().any(|entry| entry.ip == ip && entry.is_short_lived())
     }
 
     /// Returns whether the kernel still checks that no other host has `ip`, or has found one.
-    pub(super) fn is_tentative(&self, ip: IpAddr) -> bool {
+    pub(in crate::runtime) fn is_tentative(&self, ip: IpAddr) -> bool {
         self.0.iter().any(|entry| entry.ip == ip && entry.flags & TENTATIVE != 0)
     }
 
     /// Returns the kernel's choice `ip`, or if that is short-lived, the most lasting address of the
     /// same interface.
     //= docs/protocol.md#wr-23
-    pub(super) fn most_lasting(&self, ip: IpAddr) -> IpAddr {
+    pub(in crate::runtime) fn most_lasting(&self, ip: IpAddr) -> IpAddr {
         // A lasting choice stays: a configured address beside it may be a service's, and move away.
         let Some(chosen) = self.0.iter().find(|it| it.ip == ip && it.is_short_lived()) else { return ip };
         let in_subnet = |it: &Entry| (it.ip.to_bits() ^ chosen.ip.to_bits()).leading_zeros() >= chosen.prefix;

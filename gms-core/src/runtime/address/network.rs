@@ -7,8 +7,8 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-use crate::runtime::interfaces::{HostAddress, host_addresses, route_to};
-use crate::runtime::lifetimes::Lifetimes;
+use crate::runtime::address::interfaces::{HostAddress, host_addresses, route_to};
+use crate::runtime::address::lifetimes::Lifetimes;
 use crate::seeds::DEFAULT_PORT;
 
 /// The longest name of an interface (`IFNAMSIZ`, less the final NUL).
@@ -73,7 +73,7 @@ impl Network {
     }
 
     /// The name of the interface, unless this is a subnet.
-    pub(super) fn interface(&self) -> Option<&str> {
+    pub(in crate::runtime) fn interface(&self) -> Option<&str> {
         if let Selector::Interface(name) = &self.selector { Some(name) } else { None }
     }
 
@@ -91,7 +91,7 @@ impl Network {
     }
 
     /// Returns the matching addresses that the caller `can_use`, best first. There is at least one.
-    pub(super) fn ips(
+    pub(in crate::runtime) fn ips(
         &self,
         seeds: &[SocketAddr],
         can_use: impl Fn(IpAddr) -> bool,
@@ -210,7 +210,7 @@ impl fmt::Display for Network {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::interfaces::Link;
+    use crate::runtime::address::interfaces::Link;
 
     #[test]
     fn only_interfaces_and_subnets_parse() {

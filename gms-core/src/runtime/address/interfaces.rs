@@ -4,15 +4,15 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 /// One address of this host.
-pub(super) struct HostAddress {
-    pub(super) interface: String,
-    pub(super) ip: IpAddr,
-    pub(super) link: Link,
+pub(in crate::runtime) struct HostAddress {
+    pub(in crate::runtime) interface: String,
+    pub(in crate::runtime) ip: IpAddr,
+    pub(in crate::runtime) link: Link,
 }
 
 /// The state of an interface. Other hosts are most likely to reach the first kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Link {
+pub(in crate::runtime) enum Link {
     Up,
     /// Routers may lead to an address on `lo`, but more often it is a load balancer's or a NAT's.
     Loopback,
@@ -22,7 +22,7 @@ pub(super) enum Link {
 
 /// Lists this host's addresses, in the kernel's order.
 #[cfg(unix)]
-pub(super) fn host_addresses() -> io::Result<Vec<HostAddress>> {
+pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
     use nix::net::if_::InterfaceFlags;
 
     let entry = |it: nix::ifaddrs::InterfaceAddress| {
@@ -41,23 +41,23 @@ pub(super) fn host_addresses() -> io::Result<Vec<HostAddress>> {
 }
 
 #[cfg(not(unix))]
-pub(super) fn host_addresses() -> io::Result<Vec<HostAddress>> {
+pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Whether this host has that interface, even without an address. If the system does not tell, it may.
 #[cfg(unix)]
-pub(super) fn has_interface(name: &str) -> bool {
+pub(in crate::runtime) fn has_interface(name: &str) -> bool {
     nix::ifaddrs::getifaddrs().map_or(true, |mut all| all.any(|it| it.interface_name == name))
 }
 
 #[cfg(not(unix))]
-pub(super) fn has_interface(_name: &str) -> bool {
+pub(in crate::runtime) fn has_interface(_name: &str) -> bool {
     true
 }
 
 /// The source address that the system would use towards `target`.
-pub(super) fn route_to(target: SocketAddr) -> Option<IpAddr> {
+pub(in crate::runtime) fn route_to(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;

@@ -1,0 +1,11 @@
+//! Finds addresses: this member's own, and those behind the names in `--join`.
+//!
+//! These modules only ask the host and DNS. `driver/addresses.rs` decides when a member moves.
+
+pub(super) mod advertise;
+pub(crate) mod host_name;
+pub(super) mod interfaces;
+pub(super) mod lifetimes;
+pub(super) mod network;
+pub(super) mod resolve;
+pub(crate) mod sources;
