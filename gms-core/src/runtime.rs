@@ -28,7 +28,6 @@ pub(crate) mod address;
 mod alarm;
 pub(crate) mod blocked_udp;
 mod choices;
-mod client;
 mod delays;
 mod deprecated;
 mod driver;
@@ -38,10 +37,10 @@ mod errors;
 mod events;
 mod followers;
 mod handle;
+mod jobs;
 mod kill_timer;
 mod lease;
 mod listing;
-mod lock;
 mod measures;
 mod member_log;
 mod members;
@@ -51,7 +50,6 @@ mod priority;
 mod questions;
 mod quiet_log;
 mod request;
-mod role;
 mod seat_watch;
 mod seeds;
 mod shared;
@@ -59,8 +57,6 @@ mod state_dir;
 mod stats;
 #[cfg(test)]
 mod tests;
-mod token_file;
-mod turn;
 mod warnings;
 mod watchdog;
 mod watchdog_state;
@@ -70,21 +66,21 @@ pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError
 pub use address::advertise::{Advertise, choose_address};
 pub use address::network::{Network, NetworkError};
 pub use builder::Builder;
-pub use client::ClientClaim;
-#[doc(hidden)]
-pub use client::ClientSession;
 pub use errors::{JoinError, RoleError, StartError};
 pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
+pub use jobs::client::ClientClaim;
+#[doc(hidden)]
+pub use jobs::client::ClientSession;
+pub use jobs::role::{JobError, JobResult, Reporter, Role, Shards};
+pub use jobs::turn::Turn;
 pub use lease::Lease;
 pub use measures::{Histogram, Measured};
 pub use members::{MemberChange, MemberStream};
 #[doc(hidden)]
 pub use questions::{AskError, Question};
-pub use role::{JobError, JobResult, Reporter, Role, Shards};
 pub use serving::{ServingList, ServingStream};
 pub use stats::Stats;
-pub use turn::Turn;
 pub use watchdog::Watchdog;
 
 // An earlier release exported these here.

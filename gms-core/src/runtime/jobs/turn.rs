@@ -30,7 +30,7 @@ pub struct Turn {
     // Fields drop in this order, so the kill timer is off before the next owner may start.
     _guard: Option<Guard>,
     /// Keeps this member registered for the role while the turn exists.
-    pub(super) claim: Arc<ClaimHandle>,
+    pub(in crate::runtime) claim: Arc<ClaimHandle>,
     /// The turn's data and channel from the event loop. Dropping it releases the turn.
     grant: Grant,
     /// The newest revision that `progress` has returned.
@@ -42,7 +42,7 @@ impl Turn {
     ///
     /// With `kill_if_late`, this arms the kill timer. If the turn has already ended, there is no
     /// work to kill, so it releases the turn and returns `None`.
-    pub(super) fn start(claim: &Arc<ClaimHandle>, grant: Grant) -> Option<Self> {
+    pub(in crate::runtime) fn start(claim: &Arc<ClaimHandle>, grant: Grant) -> Option<Self> {
         let mut guard = None;
         if claim.kill_if_late {
             let channel = grant.updates.clone();

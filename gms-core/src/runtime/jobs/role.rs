@@ -29,9 +29,9 @@ use crate::roles::{
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
+use crate::runtime::jobs::turn::Turn;
 use crate::runtime::request::{ClaimHandle, Grants, Request};
 use crate::runtime::shared::Shared;
-use crate::runtime::turn::Turn;
 
 /// The shortest time between two starts of a job that returns early. Each turn costs views.
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
@@ -151,7 +151,7 @@ impl Gms {
         self.parts().0.cluster_time_ms()
     }
 
-    pub(super) fn take(
+    pub(in crate::runtime) fn take(
         &self,
         name: String,
         shards: Option<u16>,
@@ -375,7 +375,7 @@ impl Role {
 /// After you drop it, the member gets no new shards. It keeps those that it has until you drop
 /// their turns.
 #[derive(Debug)]
-pub struct Shards(pub(super) Role);
+pub struct Shards(pub(in crate::runtime) Role);
 
 impl Shards {
     /// Returns the name of the group.

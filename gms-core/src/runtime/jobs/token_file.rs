@@ -24,7 +24,7 @@ const HEADROOM: u64 = 100_000;
 
 /// The file and the thread that writes it, so that the loop never waits for a disk.
 #[derive(Debug)]
-pub(super) struct TokenFile {
+pub(in crate::runtime) struct TokenFile {
     newest: Token,
     /// How many more views are stored exactly.
     exact_views: u64,
@@ -37,7 +37,7 @@ impl TokenFile {
     /// # Errors
     ///
     /// Fails if the file can't be read or written, or doesn't hold a token.
-    pub(super) fn open(path: PathBuf) -> io::Result<Self> {
+    pub(in crate::runtime) fn open(path: PathBuf) -> io::Result<Self> {
         let newest = read(&path)?;
         match write(&path, newest) {
             // Start despite a full disk. The file keeps its token, and later writes retry and log
@@ -53,14 +53,14 @@ impl TokenFile {
     }
 
     /// Returns an upper bound of all tokens seen.
-    pub(super) const fn newest(&self) -> Token {
+    pub(in crate::runtime) const fn newest(&self) -> Token {
         self.newest
     }
 
     /// Queues a write if `token` needs one. A crash may lose the write, and leave the file a little
     /// behind. That is safe, because a new cluster starts at least 1000 above the stored token.
     //= docs/protocol.md#st-10
-    pub(super) fn store(&mut self, token: Token) {
+    pub(in crate::runtime) fn store(&mut self, token: Token) {
         self.exact_views = self.exact_views.saturating_sub(1);
         let headroom = if self.exact_views == 0 { HEADROOM } else { 0 };
         if token.0.saturating_add(headroom / 2) > self.newest.0 {

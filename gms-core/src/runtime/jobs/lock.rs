@@ -6,8 +6,8 @@
 use crate::clients::{ClaimError, ClaimRequest};
 use crate::roles::RoleOptions;
 use crate::runtime::handle::Gms;
+use crate::runtime::jobs::turn::Turn;
 use crate::runtime::request::ClaimHandle;
-use crate::runtime::turn::Turn;
 
 impl Gms {
     /// Waits until this task holds the cluster-wide lock `name`. Drop the [`Turn`] to unlock.
