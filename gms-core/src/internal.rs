@@ -39,9 +39,9 @@ pub use crate::runtime::address::host_name::HostName;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::address::sources::TwoSources;
 #[cfg(feature = "runtime")]
-pub use crate::runtime::blocked_udp::BlockedUdp;
+pub use crate::runtime::observe::blocked_udp::BlockedUdp;
 #[cfg(feature = "runtime")]
-pub use crate::runtime::outsider::Outsider;
+pub use crate::runtime::observe::outsider::Outsider;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};

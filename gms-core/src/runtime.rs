@@ -26,9 +26,7 @@ mod shutdown;
 
 pub(crate) mod address;
 mod alarm;
-pub(crate) mod blocked_udp;
 mod choices;
-mod delays;
 mod deprecated;
 mod driver;
 mod durable;
@@ -41,20 +39,16 @@ mod jobs;
 mod kill_timer;
 mod lease;
 mod listing;
-mod measures;
 mod member_log;
 mod members;
-pub(crate) mod outsider;
-mod overheard;
+pub(crate) mod observe;
 mod priority;
 mod questions;
 mod quiet_log;
 mod request;
-mod seat_watch;
 mod seeds;
 mod shared;
 mod state_dir;
-mod stats;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -75,12 +69,12 @@ pub use jobs::client::ClientSession;
 pub use jobs::role::{JobError, JobResult, Reporter, Role, Shards};
 pub use jobs::turn::Turn;
 pub use lease::Lease;
-pub use measures::{Histogram, Measured};
 pub use members::{MemberChange, MemberStream};
+pub use observe::measures::{Histogram, Measured};
+pub use observe::stats::Stats;
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use serving::{ServingList, ServingStream};
-pub use stats::Stats;
 pub use watchdog::Watchdog;
 
 // An earlier release exported these here.

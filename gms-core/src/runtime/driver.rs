@@ -51,7 +51,7 @@ use crate::runtime::events::{EventSink, EventStream};
 use crate::runtime::handle::Gms;
 use crate::runtime::jobs::token_file::TokenFile;
 use crate::runtime::member_log::MemberLog;
-use crate::runtime::overheard::Overheard;
+use crate::runtime::observe::overheard::Overheard;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, RequestQueue};

@@ -18,7 +18,7 @@ use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advic
 use crate::followers::serving::{check_result, drain_change, new_check_result, new_drain};
 use crate::member::Member;
 use crate::membership::replicas::report::{ReplicaReport, named};
-use crate::runtime::blocked_udp::BlockedUdp;
+use crate::runtime::observe::blocked_udp::BlockedUdp;
 use crate::runtime::shared::Shared;
 use crate::seeds::SeedName;
 use crate::view::View;

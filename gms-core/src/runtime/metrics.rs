@@ -8,8 +8,8 @@ use crate::event::{MemberStatus, State, Status};
 use crate::followers::serving::Service;
 use crate::member::MemberId;
 use crate::model::small_map::SmallMap;
-use crate::runtime::measures::Histogram;
-use crate::runtime::stats::{Counters, Stats};
+use crate::runtime::observe::measures::Histogram;
+use crate::runtime::observe::stats::{Counters, Stats};
 use crate::view::View;
 
 mod jobs;
@@ -372,7 +372,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::runtime::measures::Durations;
+    use crate::runtime::observe::measures::Durations;
 
     fn text(label: &'static str, kind: Kind, samples: Vec<(String, Value)>) -> String {
         Metrics(vec![Metric { name: "gms_x", help: "What it is.", kind, label, samples }]).to_string()

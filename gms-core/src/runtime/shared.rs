@@ -31,7 +31,7 @@ use crate::runtime::errors::RoleError;
 use crate::runtime::events::Subscriptions;
 use crate::runtime::followers::Followers;
 use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
-use crate::runtime::stats::{Counters, Stats};
+use crate::runtime::observe::stats::{Counters, Stats};
 use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
 use crate::view::View;

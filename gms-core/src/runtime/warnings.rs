@@ -17,7 +17,7 @@ use crate::message::DatagramBody;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::appearance;
-use crate::runtime::seat_watch::SeatWatch;
+use crate::runtime::observe::seat_watch::SeatWatch;
 use crate::seeds::SeedList;
 use crate::time::Timestamp;
 use crate::transport::{Certificate, CertificateStatus};

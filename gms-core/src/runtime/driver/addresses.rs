@@ -27,7 +27,7 @@ use crate::event::hints::{LEAVE_LOOPBACK, on_loopback};
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
 use crate::runtime::address::advertise;
-use crate::runtime::seat_watch::SeatClaim;
+use crate::runtime::observe::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
 use crate::seeds::SeedName;
 use crate::seeds::label::Label;

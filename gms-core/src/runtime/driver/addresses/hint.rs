@@ -19,7 +19,7 @@ use crate::member::canonical;
 use crate::membership::replicas::reunion::obstacle::Obstacle;
 use crate::message::{Frame, FrameBody};
 use crate::runtime::driver::Driver;
-use crate::runtime::outsider::Outsider;
+use crate::runtime::observe::outsider::Outsider;
 use crate::time::Timestamp;
 
 /// How long a hint stays without new evidence.

@@ -5,7 +5,7 @@
 
 use crate::event::SeedAnswer;
 use crate::event::search::Search;
-use crate::runtime::stats::Stats;
+use crate::runtime::observe::stats::Stats;
 use crate::seeds::SeedName;
 
 /// Judges the answers to one attempt to join. The default covers a member's first attempt.

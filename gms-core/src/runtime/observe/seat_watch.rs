@@ -21,15 +21,15 @@ const ROUNDS: usize = 4;
 
 /// A process's claim to a seat.
 #[derive(Debug)]
-pub(super) struct SeatClaim {
-    pub(super) cluster_name: String,
-    pub(super) member: MemberId,
-    pub(super) seat: SeedName,
+pub(in crate::runtime) struct SeatClaim {
+    pub(in crate::runtime) cluster_name: String,
+    pub(in crate::runtime) member: MemberId,
+    pub(in crate::runtime) seat: SeedName,
 }
 
 /// The recent requests, and the processes that responded with the same claim.
 #[derive(Debug, Default)]
-pub(super) struct SeatWatch {
+pub(in crate::runtime) struct SeatWatch {
     own: Option<SeatClaim>,
     asked: [Option<Asked>; ROUNDS],
     others: SmallMap<SocketAddr, Asked>,
@@ -37,7 +37,7 @@ pub(super) struct SeatWatch {
 
 impl SeatWatch {
     /// Starts a round, and returns its request if this member claims a seat.
-    pub(super) fn start_round(
+    pub(in crate::runtime) fn start_round(
         &mut self,
         now: Timestamp,
         own: Option<SeatClaim>,
@@ -55,7 +55,11 @@ impl SeatWatch {
 
     /// Handles a discovery response. Returns the warning if it names a new process.
     //= docs/protocol.md#wr-5
-    pub(super) fn handle_response(&mut self, from: SocketAddr, info: &ClusterInfo) -> Option<Warning> {
+    pub(in crate::runtime) fn handle_response(
+        &mut self,
+        from: SocketAddr,
+        info: &ClusterInfo,
+    ) -> Option<Warning> {
         let own = self.own.as_ref()?;
         let seat = info.seeds.names().get(usize::from(info.seat?))?;
         let competes =
@@ -68,7 +72,7 @@ impl SeatWatch {
         self.warning().filter(|_| known.is_none())
     }
 
-    pub(super) fn warning(&self) -> Option<Warning> {
+    pub(in crate::runtime) fn warning(&self) -> Option<Warning> {
         let own = self.own.as_ref().filter(|_| !self.others.is_empty())?;
         let others = self.others.keys().copied().collect();
         Some(Warning::SharedSeat { seed: own.seat.clone(), others })

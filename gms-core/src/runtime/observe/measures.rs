@@ -44,8 +44,8 @@ type Ends = (ShortId, ShortId);
 
 /// The live counters behind [`Measured`].
 #[derive(Debug, Default)]
-pub(super) struct Measures {
-    pub(super) loop_delay: Durations,
+pub(in crate::runtime) struct Measures {
+    pub(in crate::runtime) loop_delay: Durations,
     heartbeat_interval: Durations,
     alive: Durations,
     gone: Durations,
@@ -61,7 +61,7 @@ pub(super) struct Measures {
 
 impl Measures {
     /// Records the interval since the sender's previous heartbeat, unless either end has rejoined.
-    pub(super) fn record_heartbeat(&self, from: SocketAddr, head: &Head, at: Timestamp) {
+    pub(in crate::runtime) fn record_heartbeat(&self, from: SocketAddr, head: &Head, at: Timestamp) {
         let mut heartbeats = self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner);
         if heartbeats.len() >= SENDERS_MAX {
             heartbeats.clear();
@@ -75,7 +75,7 @@ impl Measures {
     }
 
     /// Updates the histograms from an event that happened at `now`.
-    pub(super) fn handle_event(&self, now: Timestamp, event: &Event) {
+    pub(in crate::runtime) fn handle_event(&self, now: Timestamp, event: &Event) {
         match event {
             Event::FinalCheckPassed { evidence, .. } => self.alive.record(evidence.check_took),
             Event::FinalCheckFailed { member, verdict, evidence } => {
@@ -104,7 +104,7 @@ impl Measures {
         }
     }
 
-    pub(super) fn snapshot(&self) -> Measured {
+    pub(in crate::runtime) fn snapshot(&self) -> Measured {
         Measured {
             loop_delay: self.loop_delay.snapshot(),
             heartbeat_interval: self.heartbeat_interval.snapshot(),
@@ -144,19 +144,19 @@ impl Histogram {
 
 /// The live counters behind a [`Histogram`].
 #[derive(Debug, Default)]
-pub(super) struct Durations {
+pub(in crate::runtime) struct Durations {
     buckets: [AtomicU64; BOUNDS_MS.len() + 1],
     sum_nanos: AtomicU64,
 }
 
 impl Durations {
-    pub(super) fn record(&self, duration: Duration) {
+    pub(in crate::runtime) fn record(&self, duration: Duration) {
         let bucket = BOUNDS_MS.partition_point(|bound| Duration::from_millis(*bound) < duration);
         self.buckets[bucket].fetch_add(1, Relaxed);
         self.sum_nanos.fetch_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), Relaxed);
     }
 
-    pub(super) fn snapshot(&self) -> Histogram {
+    pub(in crate::runtime) fn snapshot(&self) -> Histogram {
         let bounds = BOUNDS_MS.iter().map(|bound| Some(Duration::from_millis(*bound))).chain([None]);
         let counts = self.buckets.iter().map(|bucket| bucket.load(Relaxed));
         Histogram {

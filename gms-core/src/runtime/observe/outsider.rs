@@ -57,7 +57,7 @@ impl Outsider<'_> {
     }
 
     /// Explains the first of those for a joiner, which can't probe it but has waited in vain.
-    pub(super) fn blame_cluster(&self) -> Option<AdvertiseHint> {
+    pub(in crate::runtime) fn blame_cluster(&self) -> Option<AdvertiseHint> {
         // A refusal shows that the coordinator's address works.
         let (listed, advertised) = self.detours().next().filter(|_| !self.is_unreachable)?;
         Some(self.blame_coordinator(listed, advertised))

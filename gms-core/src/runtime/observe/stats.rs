@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crate::runtime::delays::DelayLog;
-use crate::runtime::measures::{Measured, Measures};
+use crate::runtime::observe::delays::DelayLog;
+use crate::runtime::observe::measures::{Measured, Measures};
 use crate::transport::TransportStats;
 
 /// The capacity of a [`Table`]. It exceeds the number of message types and of drop causes.
@@ -52,33 +52,33 @@ pub struct Stats {
 
 /// The loop's counters.
 #[derive(Debug, Default)]
-pub(super) struct Counters {
-    pub(super) datagrams_sent: Table,
-    pub(super) datagrams_received: Table,
-    pub(super) frames_sent: Table,
-    pub(super) frames_received: Table,
-    pub(super) dropped: Table,
-    pub(super) frames_failed: Counter,
-    pub(super) probes_started: Counter,
-    pub(super) checks_answered: Counter,
-    pub(super) events: Counter,
-    pub(super) turns: Counter,
-    pub(super) loop_delay_max_nanos: Counter,
-    pub(super) pauses: Counter,
-    pub(super) quiet_warnings: Counter,
-    pub(super) heard_again: Counter,
-    pub(super) reunions: Counter,
-    pub(super) incarnations: Counter,
-    pub(super) measures: Measures,
+pub(in crate::runtime) struct Counters {
+    pub(in crate::runtime) datagrams_sent: Table,
+    pub(in crate::runtime) datagrams_received: Table,
+    pub(in crate::runtime) frames_sent: Table,
+    pub(in crate::runtime) frames_received: Table,
+    pub(in crate::runtime) dropped: Table,
+    pub(in crate::runtime) frames_failed: Counter,
+    pub(in crate::runtime) probes_started: Counter,
+    pub(in crate::runtime) checks_answered: Counter,
+    pub(in crate::runtime) events: Counter,
+    pub(in crate::runtime) turns: Counter,
+    pub(in crate::runtime) loop_delay_max_nanos: Counter,
+    pub(in crate::runtime) pauses: Counter,
+    pub(in crate::runtime) quiet_warnings: Counter,
+    pub(in crate::runtime) heard_again: Counter,
+    pub(in crate::runtime) reunions: Counter,
+    pub(in crate::runtime) incarnations: Counter,
+    pub(in crate::runtime) measures: Measures,
     delays: Mutex<DelayLog>,
 }
 
 impl Counters {
-    pub(super) fn delays(&self) -> MutexGuard<'_, DelayLog> {
+    pub(in crate::runtime) fn delays(&self) -> MutexGuard<'_, DelayLog> {
         self.delays.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn snapshot(&self, transport: TransportStats) -> Stats {
+    pub(in crate::runtime) fn snapshot(&self, transport: TransportStats) -> Stats {
         Stats {
             datagrams_sent: self.datagrams_sent.rows(),
             datagrams_received: self.datagrams_received.rows(),
@@ -101,25 +101,25 @@ impl Counters {
 
 /// One counter.
 #[derive(Debug, Default)]
-pub(super) struct Counter(AtomicU64);
+pub(in crate::runtime) struct Counter(AtomicU64);
 
 impl Counter {
-    pub(super) fn add_one(&self) {
+    pub(in crate::runtime) fn add_one(&self) {
         self.0.fetch_add(1, Relaxed);
     }
 
-    pub(super) fn raise_to(&self, value: u64) {
+    pub(in crate::runtime) fn raise_to(&self, value: u64) {
         self.0.fetch_max(value, Relaxed);
     }
 
-    pub(super) fn get(&self) -> u64 {
+    pub(in crate::runtime) fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
 }
 
 /// Counters by name. A name takes a row when it first occurs. Only the event loop writes.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(in crate::runtime) struct Table {
     rows: [(OnceLock<&'static str>, Counter); NAMES_MAX],
 }
 
@@ -130,7 +130,7 @@ impl Default for Table {
 }
 
 impl Table {
-    pub(super) fn add_one(&self, name: &'static str) {
+    pub(in crate::runtime) fn add_one(&self, name: &'static str) {
         let row = self.rows.iter().find(|(row_name, _)| *row_name.get_or_init(|| name) == name);
         if let Some((_, counter)) = row {
             counter.add_one();

@@ -49,7 +49,7 @@ struct Hour {
 
 /// The worst values of each hour. They outlast a rejoin, because a stall may have caused it.
 #[derive(Debug, Default)]
-pub(super) struct DelayLog {
+pub(in crate::runtime) struct DelayLog {
     /// When the member first had a lease. Delays during its start say little about its host.
     since: Option<Timestamp>,
     last_run: Timestamp,
@@ -65,7 +65,7 @@ pub(super) struct DelayLog {
 
 impl DelayLog {
     /// Takes a sample. Call it before the node gets new input, when delays are at their peak.
-    pub(super) fn observe(&mut self, now: Timestamp, deadline: Timestamp, node: &Node) {
+    pub(in crate::runtime) fn observe(&mut self, now: Timestamp, deadline: Timestamp, node: &Node) {
         let stall = now.since(deadline.max(std::mem::replace(&mut self.last_run, now)));
         let state = node.state();
         if self.since.is_some() || state == State::Member {
@@ -112,7 +112,7 @@ impl DelayLog {
     }
 
     /// Returns `None` until the member has had a lease.
-    pub(super) fn worst(&self, now: Timestamp) -> Option<Delays> {
+    pub(in crate::runtime) fn worst(&self, now: Timestamp) -> Option<Delays> {
         let age = now.since(self.since?);
         let hours = || self.hours.iter().filter(|hour| hour.number + HOURS > age.as_secs() / 3600);
         let newest = hours().filter_map(|hour| Some((hour.number, hour.round_trip?))).max();

@@ -1,0 +1,9 @@
+//! What a member counts and notices for its operator. The protocol depends on none of it.
+
+pub(crate) mod blocked_udp;
+pub(super) mod delays;
+pub(super) mod measures;
+pub(crate) mod outsider;
+pub(super) mod overheard;
+pub(super) mod seat_watch;
+pub(super) mod stats;
