@@ -26,21 +26,17 @@ mod shutdown;
 
 pub(crate) mod address;
 mod alarm;
-mod choices;
 mod deprecated;
 mod driver;
 mod durable;
 mod effects;
 mod errors;
-mod events;
-mod followers;
 mod handle;
 mod jobs;
 mod kill_timer;
 mod lease;
 mod listing;
 mod member_log;
-mod members;
 pub(crate) mod observe;
 mod priority;
 mod questions;
@@ -49,6 +45,7 @@ mod request;
 mod seeds;
 mod shared;
 mod state_dir;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -61,7 +58,6 @@ pub use address::advertise::{Advertise, choose_address};
 pub use address::network::{Network, NetworkError};
 pub use builder::Builder;
 pub use errors::{JoinError, RoleError, StartError};
-pub use events::{EventStream, StampedEvent};
 pub use handle::Gms;
 pub use jobs::client::ClientClaim;
 #[doc(hidden)]
@@ -69,12 +65,13 @@ pub use jobs::client::ClientSession;
 pub use jobs::role::{JobError, JobResult, Reporter, Role, Shards};
 pub use jobs::turn::Turn;
 pub use lease::Lease;
-pub use members::{MemberChange, MemberStream};
 pub use observe::measures::{Histogram, Measured};
 pub use observe::stats::Stats;
 #[doc(hidden)]
 pub use questions::{AskError, Question};
 pub use serving::{ServingList, ServingStream};
+pub use streams::events::{EventStream, StampedEvent};
+pub use streams::members::{MemberChange, MemberStream};
 pub use watchdog::Watchdog;
 
 // An earlier release exported these here.

@@ -19,9 +19,9 @@ use crate::followers::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
 use crate::io::CommandError;
 use crate::member::Member;
 use crate::runtime::alarm;
-use crate::runtime::followers::Following;
 use crate::runtime::handle::Gms;
-use crate::runtime::members::{Lists, NextLists};
+use crate::runtime::streams::followers::Following;
+use crate::runtime::streams::members::{Lists, NextLists};
 use crate::time::Timestamp;
 use crate::view::View;
 

@@ -7,7 +7,7 @@ use std::task::{Context, Wake, Waker};
 use super::cluster::{builder, start};
 use super::*;
 use crate::followers::list::MemberList;
-use crate::runtime::events::EventSink;
+use crate::runtime::streams::events::EventSink;
 
 #[tokio::test]
 async fn only_readers_of_quietness_are_followers() {

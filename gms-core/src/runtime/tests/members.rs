@@ -14,7 +14,7 @@ use crate::event::{ExclusionCause, ViewChange};
 use crate::followers::list::MemberList;
 use crate::followers::serving::{HEALTH_TAG, Service};
 use crate::member::RecordFault;
-use crate::runtime::events::EventSink;
+use crate::runtime::streams::events::EventSink;
 use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
 use crate::transport::Transport;
 

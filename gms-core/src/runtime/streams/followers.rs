@@ -18,30 +18,30 @@ const LINGER: Duration = Duration::from_secs(90);
 
 /// The readers of who is quiet or serving.
 #[derive(Debug, Default)]
-pub(super) struct Followers {
+pub(in crate::runtime) struct Followers {
     streams: AtomicUsize,
     /// Until when the last read counts, in nanoseconds.
     polled_until: AtomicU64,
 }
 
 impl Followers {
-    pub(super) fn note_read(&self) {
+    pub(in crate::runtime) fn note_read(&self) {
         self.polled_until.fetch_max((clock::now() + LINGER).as_nanos(), SeqCst);
     }
 
-    pub(super) fn follow(self: &Arc<Self>) -> Following {
+    pub(in crate::runtime) fn follow(self: &Arc<Self>) -> Following {
         self.streams.fetch_add(1, SeqCst);
         Following(Arc::clone(self))
     }
 
-    pub(super) fn exist(&self, now: Timestamp) -> bool {
+    pub(in crate::runtime) fn exist(&self, now: Timestamp) -> bool {
         self.streams.load(SeqCst) > 0 || now.as_nanos() < self.polled_until.load(SeqCst)
     }
 }
 
 /// Counts as a follower while it lives, and as a read when it is dropped.
 #[derive(Debug)]
-pub(super) struct Following(Arc<Followers>);
+pub(in crate::runtime) struct Following(Arc<Followers>);
 
 impl Drop for Following {
     fn drop(&mut self) {

@@ -21,13 +21,13 @@ use crate::event::{Event, ViewChange};
 use crate::evidence::Reason;
 use crate::followers::list::MemberList;
 use crate::member::MemberId;
-use crate::runtime::followers::{Followers, Following};
-use crate::runtime::members::{MemberChange, MemberStream};
 use crate::runtime::quiet_log::QuietLog;
+use crate::runtime::streams::followers::{Followers, Following};
+use crate::runtime::streams::members::{MemberChange, MemberStream};
 use crate::view::View;
 
 /// How many events a reader may be behind, unless the builder sets it.
-pub(super) const CAPACITY_DEFAULT: usize = 1024;
+pub(in crate::runtime) const CAPACITY_DEFAULT: usize = 1024;
 /// The largest allowed capacity of the buffer.
 const CAPACITY_MAX: usize = 1 << 20;
 
@@ -221,7 +221,7 @@ fn receive(mut receiver: EventReceiver) -> Receiving {
 
 /// Creates new event streams, until the event loop ends.
 #[derive(Debug)]
-pub(super) struct Subscriptions {
+pub(in crate::runtime) struct Subscriptions {
     name: Arc<str>,
     /// `None` once the loop has ended. Subscribers lock it briefly, and the loop only at its end.
     sender: Mutex<Option<broadcast::Sender<BufferedEvent>>>,
@@ -232,12 +232,12 @@ pub(super) struct Subscriptions {
     requested: Mutex<Option<(MemberId, String)>>,
     /// A copy of the member list that signals only changes of who is quiet.
     quiet: watch::Receiver<MemberList>,
-    pub(super) followers: Arc<Followers>,
+    pub(in crate::runtime) followers: Arc<Followers>,
 }
 
 impl Subscriptions {
     /// Remembers why the user suspects `member`, until the event comes.
-    pub(super) fn note_request(&self, member: MemberId, reason: String) {
+    pub(in crate::runtime) fn note_request(&self, member: MemberId, reason: String) {
         *self.requested.lock().unwrap_or_else(PoisonError::into_inner) = Some((member, reason));
     }
 
@@ -248,7 +248,7 @@ impl Subscriptions {
         if is_it { requested.take().map(|(_, reason)| reason) } else { None }
     }
 
-    pub(super) fn subscribe(self: &Arc<Self>) -> EventStream {
+    pub(in crate::runtime) fn subscribe(self: &Arc<Self>) -> EventStream {
         let sender = self.sender.lock().unwrap_or_else(PoisonError::into_inner);
         let installed = self.installed.lock().unwrap_or_else(PoisonError::into_inner);
         let receiver = sender.as_ref().map(broadcast::Sender::subscribe);
@@ -267,10 +267,10 @@ impl Subscriptions {
 
 /// The sending side of the event streams, owned by the event loop.
 #[derive(Debug)]
-pub(super) struct EventSink {
+pub(in crate::runtime) struct EventSink {
     sender: broadcast::Sender<BufferedEvent>,
     quiet: watch::Sender<MemberList>,
-    pub(super) quiet_log: QuietLog,
+    pub(in crate::runtime) quiet_log: QuietLog,
     subscriptions: Arc<Subscriptions>,
     sequence: u64,
     /// Whether the next view is the first after a rejoin. The new node knows no earlier view, so
@@ -280,7 +280,7 @@ pub(super) struct EventSink {
 
 impl EventSink {
     /// A sink of the member `name`; readers may be `capacity` events behind.
-    pub(super) fn new(name: &str, capacity: usize) -> Self {
+    pub(in crate::runtime) fn new(name: &str, capacity: usize) -> Self {
         let (sender, _) = broadcast::channel(capacity.clamp(1, CAPACITY_MAX));
         let quiet = watch::Sender::default();
         let subscriptions = Subscriptions {
@@ -301,12 +301,12 @@ impl EventSink {
         }
     }
 
-    pub(super) fn subscriptions(&self) -> Arc<Subscriptions> {
+    pub(in crate::runtime) fn subscriptions(&self) -> Arc<Subscriptions> {
         Arc::clone(&self.subscriptions)
     }
 
     /// Passes on who is quiet. A view alone must not wake the readers again, after its event has.
-    pub(super) fn publish_quiet(&self, list: &MemberList) {
+    pub(in crate::runtime) fn publish_quiet(&self, list: &MemberList) {
         self.quiet.send_if_modified(|known| {
             let has_changed = known.quiet != list.quiet;
             // A new reader starts with the present records of the quiet members.
@@ -317,7 +317,7 @@ impl EventSink {
         });
     }
 
-    pub(super) fn publish(&mut self, mut event: Event) {
+    pub(in crate::runtime) fn publish(&mut self, mut event: Event) {
         self.sequence += 1;
         let me = self.subscriptions.name.to_string();
         let note = self.subscriptions.note_on(&event);

@@ -13,14 +13,19 @@ const POOLS_MAX: usize = 32;
 
 /// The results of [`MemberList::choose`] for one edition of the list.
 #[derive(Default)]
-pub(super) struct Choices {
+pub(in crate::runtime) struct Choices {
     edition: Arc<()>,
     /// The tags of each pool, with its serving list.
     pools: Vec<(Vec<(String, String)>, Choice)>,
 }
 
 impl Choices {
-    pub(super) fn choose(&mut self, list: &MemberList, tags: &[(String, String)], listed: &[u32]) -> Choice {
+    pub(in crate::runtime) fn choose(
+        &mut self,
+        list: &MemberList,
+        tags: &[(String, String)],
+        listed: &[u32],
+    ) -> Choice {
         if !Arc::ptr_eq(&self.edition, &list.edition) {
             self.edition = Arc::clone(&list.edition);
             self.pools.clear();

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::followers::list::{Departure, MemberList};
 use crate::member::{Member, MemberId};
-use crate::runtime::followers::{Followers, Following};
+use crate::runtime::streams::followers::{Followers, Following};
 use crate::view::View;
 
 /// One change to the member list, from a [`MemberStream`].
@@ -63,8 +63,8 @@ pub struct MemberStream {
     following: Option<Following>,
 }
 
-pub(super) type Lists = watch::Receiver<MemberList>;
-pub(super) type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
+pub(in crate::runtime) type Lists = watch::Receiver<MemberList>;
+pub(in crate::runtime) type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
 
 /// Waits for another list. A receiver can't be polled, so this future owns it and hands it back.
 fn wait(mut lists: Lists) -> NextLists {
@@ -72,7 +72,7 @@ fn wait(mut lists: Lists) -> NextLists {
 }
 
 impl MemberStream {
-    pub(super) fn new(mut lists: Lists) -> Self {
+    pub(in crate::runtime) fn new(mut lists: Lists) -> Self {
         lists.mark_changed();
         Self {
             known: MemberList::default(),
@@ -85,7 +85,7 @@ impl MemberStream {
         }
     }
 
-    pub(super) fn counted_in(self, followers: &Arc<Followers>) -> Self {
+    pub(in crate::runtime) fn counted_in(self, followers: &Arc<Followers>) -> Self {
         Self { followers: Some(Arc::clone(followers)), ..self }
     }
 
