@@ -15,7 +15,7 @@ use gms_api::convert;
 use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow, shrinks_by_restart};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
 use gms_core::event::{MemberRow, MemberStatus};
-use gms_core::internal::PARTIAL;
+use gms_core::internal::{PARTIAL, Shown};
 use gms_core::view::{View, ViewMember};
 use tokio::time::{Instant, timeout_at};
 
@@ -88,24 +88,34 @@ async fn wait(
 /// Returns the view as followers get it, with the members that are held for them, and its records.
 pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
     let local = app.present_state().await?;
-    let mut view = local.view;
-    let known = app.control.member_list();
-    let shown = known.shown();
-    let has_own_list = view.members_only || shown.list.is_some();
-    if !has_own_list || local.status.view.is_none() {
-        return Ok((view, local.status.view));
+    Ok(with_held(local.view, local.status.view, app.control.member_list().shown()))
+}
+
+/// Gives `view` the members that are `shown` to followers. `records` is the core's form of that view.
+fn with_held(
+    mut view: gms_api::View,
+    records: Option<Arc<View>>,
+    shown: &Shown,
+) -> (gms_api::View, Option<Arc<View>>) {
+    // The status may be a step ahead of the roster, which then still has the former cluster's list. A follower
+    // would take that for the new cluster with everybody back, and go on to accept its partial lists.
+    //= docs/protocol.md#fd-41
+    let is_of_this_cluster = |list: &View| records.as_ref().is_some_and(|it| it.cluster() == list.cluster());
+    let has_own_list = view.members_only || shown.list.as_deref().is_some_and(is_of_this_cluster);
+    if !has_own_list || records.is_none() {
+        return (view, records);
     }
-    // The status may be a step ahead of the roster, and lack members that are about to be held.
+    // For the same reason, the status may lack members that are about to be held.
     let Some(list) = &shown.list else {
         view.stale = Some(true);
-        return Ok((view, local.status.view));
+        return (view, records);
     };
     let mut rows: BTreeMap<_, _> = view.members.drain(..).map(|it| (it.id.clone(), it)).collect();
     let row = |it: &ViewMember| rows.remove(&it.member.id.to_string()).unwrap_or_else(|| held_row(list, it));
     view.members = list.members().iter().map(row).collect();
     convert::mark_shown(&mut view.members, shown);
     view.partial = shown.partial.map(|id| id.to_string());
-    Ok((view, Some(Arc::clone(list))))
+    (view, Some(Arc::clone(list)))
 }
 
 /// Describes a member outside the view. It counts as alive, because a follower may filter by that.
@@ -127,4 +137,38 @@ pub(super) fn held_row(list: &View, held: &ViewMember) -> gms_api::Member {
 pub(super) fn unknown(why: &str) -> Problem {
     let problem = Problem::unavailable(format!("{why}: keep your last list, and ask again"));
     Problem { reason: Some(why.into()), ..problem.with_code("list_unknown") }
+}
+
+#[cfg(test)]
+mod tests {
+    use gms_api::testing::alone;
+    use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
+    use gms_core::view::Founding;
+
+    use super::*;
+
+    #[test]
+    //= docs/protocol.md#fd-41
+    fn a_new_cluster_does_not_get_the_members_of_the_former_one() {
+        let status = alone();
+        let current = status.view.clone().unwrap();
+        let names = |cluster| {
+            let founding = Founding {
+                cluster,
+                cluster_name: "test".into(),
+                timing: current.timing().clone(),
+                epoch: 1,
+                seeds: current.seeds().clone(),
+                founder: status.me.id,
+            };
+            let endpoint = Endpoint::single(([127, 0, 0, 2], 7790).into());
+            let held = Member::new(MemberId::from_bytes([2; 16]), "m2", endpoint);
+            let mut shown = Shown::default();
+            shown.list = Some(Arc::new(View::founding(founding, vec![status.me.clone(), held]).unwrap()));
+            let (view, _) = with_held(convert::view("test", &status, &[]), status.view.clone(), &shown);
+            Vec::from_iter(view.members.into_iter().map(|it| it.name))
+        };
+        assert_eq!(names(current.cluster()), ["m1", "m2"]);
+        assert_eq!(names(ClusterId::from_bytes([1; 16])), ["m1"]);
+    }
 }
