@@ -224,7 +224,7 @@ pub struct Engine {
     seat_guard: seat_guard::SeatGuard,
     /// Set between two incarnations: when the next is due.
     rejoin_at: Option<Timestamp>,
-    /// Set while leaving: the deadline for stopping.
+    /// Set while leaving: the deadline for stopping, unless the process stands still.
     leave_by: Option<Timestamp>,
     /// The last cluster's timing, or the configured one before the first join.
     timing: Timing,
@@ -416,12 +416,19 @@ impl Engine {
             }
             _ => {}
         }
-        let is_overdue = matches!(input, Input::Timeout) && self.leave_by.is_some_and(|by| now >= by);
+        let is_timeout = matches!(input, Input::Timeout);
         self.node.step(now, input);
+        // The node notices a pause only in its step.
+        let is_overdue = is_timeout && self.leave_deadline().is_some_and(|by| now >= by);
         if is_overdue && !self.node.is_stopped() {
             self.leave_by = Some(Timestamp::FAR_FUTURE);
             self.outputs.push_back(Output::Stopped(StopReason::LeaveTimedOut));
         }
+    }
+
+    /// Returns when the engine stops a leaver whose node has not stopped by itself.
+    fn leave_deadline(&self) -> Option<Timestamp> {
+        Some(self.leave_by? + self.node.paused_while_leaving())
     }
 
     /// Records a command's effect for later incarnations, and responds to it if no node is running.
@@ -546,10 +553,16 @@ impl Engine {
     /// due](Self::is_rejoin_due).
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         let node = self.node.poll_timeout().map(|(at, _)| at);
-        [node, self.clients.poll_timeout(), self.job_commands.poll_timeout(), self.rejoin_at, self.leave_by]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            node,
+            self.clients.poll_timeout(),
+            self.job_commands.poll_timeout(),
+            self.rejoin_at,
+            self.leave_deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Handles [`Output::Ended`]. Returns the wait before the next incarnation, or `None` if the

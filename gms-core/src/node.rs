@@ -287,6 +287,14 @@ impl Node {
         matches!(self.phase, Phase::Stopped(..))
     }
 
+    /// Returns how much more time this node's leave has got, because the process stood still.
+    pub(crate) fn paused_while_leaving(&self) -> std::time::Duration {
+        match &self.phase {
+            Phase::InView(member) => member.leaving.paused(),
+            Phase::Joining(_) | Phase::Stopped(..) => std::time::Duration::ZERO,
+        }
+    }
+
     /// Sets the wall clock, in microseconds since 1970.
     ///
     /// Call it before the first input or timeout, and then periodically. A new cluster derives its

@@ -289,15 +289,16 @@ impl Health {
         self.sweep(facts, out);
     }
 
-    /// Detects and handles a pause of this process. Call it before acting on any peer's silence.
+    /// Detects and handles a pause of this process, and returns its length. Call it before acting on any
+    /// peer's silence.
     //= docs/protocol.md#fd-26
-    pub(crate) fn notice_pause(&mut self, facts: &mut Facts, out: &mut Outbox) -> bool {
+    pub(crate) fn notice_pause(&mut self, facts: &mut Facts, out: &mut Outbox) -> Option<Duration> {
         let interval = facts.timing().heartbeat_interval;
-        let Some(lasted) = self.pauses.observe(facts.now, interval) else { return false };
+        let lasted = self.pauses.observe(facts.now, interval)?;
         facts.contacts.handle_pause(facts.now, lasted);
         self.handle_pause(facts, lasted);
         out.event(Event::Paused { lasted });
-        true
+        Some(lasted)
     }
 
     /// Records when this member is to run next: if it is later, that is a pause.

@@ -45,6 +45,8 @@ pub(crate) struct Leaving {
     timeout: Option<Duration>,
     /// When this member stops even without that view.
     deadline: Option<Timestamp>,
+    /// How long the process has stood still since it began to leave. The deadline has moved by that.
+    paused: Duration,
     /// Whether this member, as proposer, has decided the view without itself.
     is_decided: bool,
     /// The leavers of the view that it decided last, until a majority holds that view.
@@ -76,6 +78,20 @@ impl Leaving {
             facts.leaving = true;
         }
         is_new
+    }
+
+    /// Moves the deadline by a pause of this process, in which it could neither ask nor vote.
+    //= docs/protocol.md#vw-14
+    pub(crate) fn handle_pause(&mut self, pause: Duration) {
+        if let Some(deadline) = self.deadline {
+            self.deadline = Some(deadline + pause);
+            self.paused += pause;
+        }
+    }
+
+    /// Returns by how much pauses have moved the deadline.
+    pub(crate) const fn paused(&self) -> Duration {
+        self.paused
     }
 
     /// Holds back other leavers until a majority has installed the view that removes them.

@@ -104,7 +104,7 @@ pub(super) struct InView {
 
     // Requests to other members, and views sent to them.
     own_requests: OwnRequests,
-    leaving: Leaving,
+    pub(super) leaving: Leaving,
     catch_up: CatchUp,
     clock_poll: ClockPoll,
     former_members: FormerMembers,
@@ -330,7 +330,8 @@ impl InView {
     pub(super) fn observe(&mut self, now: Timestamp, out: &mut Outbox) {
         self.facts.now = now;
         self.facts.isolated = !self.quorum_state.is_connected(now);
-        if self.health.notice_pause(&mut self.facts, out) {
+        if let Some(lasted) = self.health.notice_pause(&mut self.facts, out) {
+            self.leaving.handle_pause(lasted);
             self.early_warning.handle_pause(&self.facts, out);
             self.update_quorum_state(out);
         }

@@ -413,9 +413,9 @@ impl Gms {
     /// Leaves the cluster, and waits until the member has stopped.
     ///
     /// This takes little more than the [leave timeout](crate::Builder::leave_timeout) at worst, and
-    /// 5 s more if the state directory hangs. Drop your turns first, or their roles wait for 1.25
-    /// member timeouts. Jobs are cancelled at once: [`shut_down`](Self::shut_down) lets them
-    /// finish.
+    /// 5 s more if the state directory hangs. Time in which the process stands still does not count.
+    /// Drop your turns first, or their roles wait for 1.25 member timeouts. Jobs are cancelled at once:
+    /// [`shut_down`](Self::shut_down) lets them finish.
     pub async fn leave(&self) -> StopReason {
         self.inner.requests.send(Request::Leave);
         self.stopped().await

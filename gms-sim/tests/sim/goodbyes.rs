@@ -78,3 +78,22 @@ fn one_goodbye_excuses_no_cut() {
     world.wait(T * 2, |world| !world.on(3).is_up());
     assert_eq!(stop_reason(3), Some(StopReason::LeaveTimedOut));
 }
+
+//= docs/protocol.md#vw-14
+#[test]
+fn a_leavers_own_pause_does_not_use_up_its_timeout() {
+    // The longer pause outlasts the engine's deadline too. The others stand still as well, as on a starved host.
+    for pause in [T * 11 / 10, T * 2 + Duration::from_secs(1)] {
+        for leaver in [0, 1, 3] {
+            let mut world = formed(0, 4, 3);
+            world.inflict(Fault::Links { link: delayed(T / 100) });
+            world.inflict(Fault::Leave { host: leaver });
+            world.pass(T / 200);
+            world.each(0..4, |host| Fault::Stop { host });
+            world.pass(pause);
+            world.each(0..4, |host| Fault::Continue { host });
+            world.wait(T, |world| !world.on(leaver).is_up());
+            assert_eq!(stop_reason(leaver), Some(StopReason::Left), "m{leaver} after {pause:?}");
+        }
+    }
+}
