@@ -221,6 +221,7 @@ advice() {
     compile
     python_step 20m "advice: all" env AT_ONCE=10 testing/labs/advice.py "$gms"
     python_step 20m "advice: networks" env AT_ONCE=10 testing/labs/networks.py "$gms"
+    python_step 20m "advice: causes" env AT_ONCE=6 testing/labs/causes.py "$gms"
     python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" testing/labs/embedded.py "$gms"
 }
 

@@ -22,8 +22,9 @@ DEADLINE = 60
 HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 RELEASES = [released.variable(it) for it in released.since("0.1.5")]
+OPTIONS = ("JOINS", "REPLACEMENTS", "BESIDE", "KILLS", "COUNTS", "ONLY_PRINT")
 # The only variables that reach a scenario. Others could change the members' settings.
-PASSED_ON = ("GMS_PLANTED", "JOINS", "REPLACEMENTS", "GMS_EMBEDDED", "BESIDE", "KILLS", "COUNTS", *RELEASES)
+PASSED_ON = ("GMS_PLANTED", "GMS_EMBEDDED", *OPTIONS, *RELEASES)
 Scenario = TypeVar("Scenario")
 
 
