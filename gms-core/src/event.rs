@@ -21,9 +21,6 @@ use crate::view::{Change, View, ViewId};
 
 mod display;
 mod explain;
-pub(crate) mod hints;
-pub(crate) mod lists;
-pub(crate) mod search;
 pub(crate) mod status;
 mod view_change;
 mod warning;

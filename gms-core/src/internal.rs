@@ -3,15 +3,18 @@
 //! A public item is a promise, even if the documentation hides it. So an item that the program, the
 //! HTTP API or the simulator needs, and users don't, is exported here and nowhere else.
 
-pub use crate::engine::rejoin::FLAPS_WITHIN;
-pub use crate::engine::seat_guard::wait_for_seed_name;
-pub use crate::engine::shutdown::Shutdown;
-pub use crate::event::hints::{
+pub use crate::causes::addresses::{
     AdvertiseHint, LEAVE_LOOPBACK, align, is_outdated, misfit, on_loopback, open_port, silence, waiting,
     wrong_address,
 };
-pub use crate::event::lists::{CHANGE_VOTERS, JoinHint, Lists, ONE_LIST};
-pub use crate::event::search::Search;
+pub use crate::causes::lists::{CHANGE_VOTERS, JoinHint, Lists, ONE_LIST};
+#[cfg(feature = "runtime")]
+pub use crate::causes::outsider::Outsider;
+pub use crate::causes::replicas::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
+pub use crate::causes::search::Search;
+pub use crate::engine::rejoin::FLAPS_WITHIN;
+pub use crate::engine::seat_guard::wait_for_seed_name;
+pub use crate::engine::shutdown::Shutdown;
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
 pub use crate::followers::serving::{
@@ -19,7 +22,6 @@ pub use crate::followers::serving::{
     new_check_result, new_drain, service_key,
 };
 pub use crate::followers::{Gray, Shown};
-pub use crate::membership::replicas::advice::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::order::OrderRequest;
@@ -40,8 +42,6 @@ pub use crate::runtime::address::host_name::HostName;
 pub use crate::runtime::address::sources::TwoSources;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::observe::blocked_udp::BlockedUdp;
-#[cfg(feature = "runtime")]
-pub use crate::runtime::observe::outsider::Outsider;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use crate::seeds::{SeedList, SeedName, quorum};
 
-use super::hints::open_port;
-use super::lists::ONE_LIST;
-use super::search::Search;
 use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
+use crate::causes::addresses::open_port;
+use crate::causes::lists::ONE_LIST;
+use crate::causes::search::Search;
 
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.

@@ -12,9 +12,9 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
-use super::hints::AdvertiseHint;
-use super::lists::JoinHint;
 use super::{QuorumReport, SeedAnswer};
+use crate::causes::addresses::AdvertiseHint;
+use crate::causes::lists::JoinHint;
 
 /// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
+use crate::causes::overheard::Overheard;
 use crate::clients::{ClaimId, SessionId};
 use crate::clock;
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
@@ -50,7 +51,6 @@ use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
 use crate::runtime::jobs::token_file::TokenFile;
 use crate::runtime::member_log::MemberLog;
-use crate::runtime::observe::overheard::Overheard;
 use crate::runtime::priority::SeedPriority;
 use crate::runtime::questions::Questions;
 use crate::runtime::request::{Grant, GrantSender, Listener, Reply, Request, RequestQueue};

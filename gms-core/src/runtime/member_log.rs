@@ -12,9 +12,10 @@ use std::sync::Arc;
 
 use gms_text::escape;
 
+use crate::causes::addresses;
+use crate::causes::search::Search;
 use crate::config::plain_name;
-use crate::event::search::Search;
-use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advice, hints};
+use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advice};
 use crate::followers::serving::{check_result, drain_change, new_check_result, new_drain};
 use crate::member::Member;
 use crate::membership::replicas::report::{ReplicaReport, named};
@@ -51,7 +52,7 @@ impl MemberLog {
         match event {
             // The subscriber may be what panicked.
             _ if std::thread::panicking() => {}
-            Event::Waiting { seeds, refusal } if hints::is_outdated(refusal.as_ref(), seeds) => {}
+            Event::Waiting { seeds, refusal } if addresses::is_outdated(refusal.as_ref(), seeds) => {}
             Event::Waiting { seeds, refusal } => self.log_wait(seeds, refusal.as_ref(), me, shared),
             Event::Joined { .. }
             | Event::Rejoined { .. }
@@ -120,11 +121,11 @@ impl MemberLog {
         };
         if let Some(why) = why {
             let why = shared.advertise_hint().map_or_else(|| why.clone(), |hint| hint.advice_or(&why));
-            let line = hints::waiting(seeds, &why);
+            let line = addresses::waiting(seeds, &why);
             tracing::warn!(target: "gms::event", member = me.name.as_str(), "{}", escape(&line));
         }
         let answers = search.as_ref().map_or(seeds, |it| it.answers.as_slice());
-        let mistake = hints::wrong_address(&me.name, own, answers);
+        let mistake = addresses::wrong_address(&me.name, own, answers);
         if mistake != self.wrong_address
             && let Some((what, next)) = &mistake
         {
@@ -152,7 +153,7 @@ impl MemberLog {
         let silent = &report.outsiders.silent;
         if let Some(first) = silent.first() {
             let (what, next) =
-                hints::silence(&me.name, me.endpoint.addr, silent, &named(silent), first.port());
+                addresses::silence(&me.name, me.endpoint.addr, silent, &named(silent), first.port());
             let alone = if size == 1 { "This replica is alone in its cluster. " } else { "" };
             if shared.members_only && report.outsiders.is_overdue {
                 if is_new(Finding::LastingSilence) {
@@ -169,7 +170,7 @@ impl MemberLog {
         if let Some((at, answer)) = report.misfits.first()
             && is_new(Finding::OtherSettings)
         {
-            let mut line = hints::misfit(at, answer);
+            let mut line = addresses::misfit(at, answer);
             // Only this side's name has the mark of that mode, so the answer alone does not show it.
             if matches!(answer, SeedAnswer::OtherCluster(name) if plain_name(name).is_none()) {
                 line += ", and --members-only to both or to neither";

@@ -3,7 +3,5 @@
 pub(crate) mod blocked_udp;
 pub(super) mod delays;
 pub(super) mod measures;
-pub(crate) mod outsider;
-pub(super) mod overheard;
 pub(super) mod seat_watch;
 pub(super) mod stats;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
+use crate::causes::addresses::AdvertiseHint;
 use crate::clock;
-use crate::event::hints::AdvertiseHint;
 use crate::event::status::PeerReport;
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;

@@ -14,12 +14,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::search::Search;
+use crate::causes::replicas::DEAD_END;
+use crate::causes::search::Search;
 use crate::event::{Event, JoinRefusal, SeedAnswer, State, ViewChange, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
-use crate::membership::replicas::advice::DEAD_END;
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::address::advertise;
 use crate::runtime::address::interfaces::{host_addresses, route_to};

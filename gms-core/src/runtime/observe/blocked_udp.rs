@@ -3,8 +3,8 @@
 //! Every request to the addresses in `--join` also goes out by UDP. So if all answers come over TCP,
 //! UDP must be blocked. The member's counters show how each answer came.
 
+use crate::causes::search::Search;
 use crate::event::SeedAnswer;
-use crate::event::search::Search;
 use crate::runtime::observe::stats::Stats;
 use crate::seeds::SeedName;
 

@@ -12,14 +12,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::hints::AdvertiseHint;
+use crate::causes::addresses::AdvertiseHint;
+use crate::causes::outsider::Outsider;
 use crate::event::{Event, JoinRefusal};
 use crate::io::Input;
 use crate::member::canonical;
 use crate::membership::replicas::reunion::obstacle::Obstacle;
 use crate::message::{Frame, FrameBody};
 use crate::runtime::driver::Driver;
-use crate::runtime::observe::outsider::Outsider;
 use crate::time::Timestamp;
 
 /// How long a hint stays without new evidence.

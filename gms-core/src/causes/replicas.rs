@@ -4,9 +4,9 @@
 //! second one. So the advice names only the form of the command that refuses unexpected silence. It
 //! never fills in the silent addresses, which the operator would then vouch for without a look.
 
-use crate::event::hints::align;
+use crate::causes::addresses::align;
 
-use super::report::{LoopbackName, ReplicaReport, Wait};
+use crate::membership::replicas::report::{LoopbackName, ReplicaReport, Wait};
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
 pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";

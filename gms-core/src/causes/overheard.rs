@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::event::lists::{JoinHint, Lists};
+use crate::causes::lists::{JoinHint, Lists};
 use crate::event::{SeedAnswer, Status};
 use crate::member::canonical;
 use crate::message::{ClusterInfo, DatagramBody, FrameBody};
@@ -21,7 +21,7 @@ const KEPT_MAX: usize = 16;
 
 /// The latest discovery messages of a process that is in no cluster.
 #[derive(Debug)]
-pub(in crate::runtime) struct Overheard {
+pub(crate) struct Overheard {
     cluster_name: String,
     answers: Vec<(Timestamp, SocketAddr, ClusterInfo)>,
     /// The lists of the processes that ask here. An entry of each leads to this one.
@@ -31,16 +31,11 @@ pub(in crate::runtime) struct Overheard {
 }
 
 impl Overheard {
-    pub(in crate::runtime) const fn new(cluster_name: String) -> Self {
+    pub(crate) const fn new(cluster_name: String) -> Self {
         Self { cluster_name, answers: Vec::new(), askers: Vec::new(), refusal: None }
     }
 
-    pub(in crate::runtime) fn handle_datagram(
-        &mut self,
-        now: Timestamp,
-        from: SocketAddr,
-        body: &DatagramBody,
-    ) {
+    pub(crate) fn handle_datagram(&mut self, now: Timestamp, from: SocketAddr, body: &DatagramBody) {
         match body {
             DatagramBody::Coordinator(info) => self.handle_answer(now, from, info),
             DatagramBody::FindCoordinator { seeds, .. } => self.handle_question(now, seeds),
@@ -48,7 +43,7 @@ impl Overheard {
         }
     }
 
-    pub(in crate::runtime) fn handle_frame(&mut self, now: Timestamp, from: SocketAddr, body: &FrameBody) {
+    pub(crate) fn handle_frame(&mut self, now: Timestamp, from: SocketAddr, body: &FrameBody) {
         match body {
             FrameBody::Coordinator(info) => self.handle_answer(now, from, info),
             FrameBody::FindCoordinator { seeds, .. } => self.handle_question(now, seeds),
@@ -56,7 +51,7 @@ impl Overheard {
         }
     }
 
-    pub(in crate::runtime) fn handle_sent_frame(&mut self, now: Timestamp, to: SocketAddr, body: &FrameBody) {
+    pub(crate) fn handle_sent_frame(&mut self, now: Timestamp, to: SocketAddr, body: &FrameBody) {
         if let FrameBody::JoinRefused { reason } = body {
             let what = format!("this member has refused the voter at {to}");
             self.refusal = Some((now, JoinHint { what, next: reason.to_string() }));
@@ -78,12 +73,7 @@ impl Overheard {
     }
 
     /// Explains the wait of a process with this `status` and the seed list `own`, if the messages do.
-    pub(in crate::runtime) fn hint(
-        &self,
-        now: Timestamp,
-        status: &Status,
-        own: &SeedList,
-    ) -> Option<JoinHint> {
+    pub(crate) fn hint(&self, now: Timestamp, status: &Status, own: &SeedList) -> Option<JoinHint> {
         let me = &status.me;
         let is_other_cause = |it: &SeedAnswer| it.is_misfit() && !matches!(it, SeedAnswer::OtherSeeds(_));
         let has_other_cause = status.seeds.iter().any(|it| is_other_cause(&it.answer));

@@ -11,7 +11,7 @@ use crate::seeds::join::{Join, parse_join};
 use crate::seeds::{SeedList, SeedName};
 
 use super::lists::ONE_LIST;
-use super::{JoinRefusal, Misfit, SeedAnswer};
+use crate::event::{JoinRefusal, Misfit, SeedAnswer};
 
 /// The default port of the HTTP API, which is easily taken for the members' own.
 const HTTP_PORT: u16 = 7780;

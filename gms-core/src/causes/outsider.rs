@@ -8,7 +8,7 @@
 
 use std::net::SocketAddr;
 
-use crate::event::hints::{AdvertiseHint, open_port};
+use crate::causes::addresses::{AdvertiseHint, open_port};
 use crate::member::canonical;
 use crate::membership::seed_table::replies::Reply;
 use crate::message::ClusterInfo;
@@ -57,7 +57,7 @@ impl Outsider<'_> {
     }
 
     /// Explains the first of those for a joiner, which can't probe it but has waited in vain.
-    pub(in crate::runtime) fn blame_cluster(&self) -> Option<AdvertiseHint> {
+    pub(crate) fn blame_cluster(&self) -> Option<AdvertiseHint> {
         // A refusal shows that the coordinator's address works.
         let (listed, advertised) = self.detours().next().filter(|_| !self.is_unreachable)?;
         Some(self.blame_coordinator(listed, advertised))

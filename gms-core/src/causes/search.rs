@@ -1,6 +1,6 @@
 //! What a *replica*, a member whose cluster chooses its own voters, has found at `--join any:`.
 //!
-//! [`Event::Waiting`](super::Event::Waiting) and [`JoinFailure`](super::JoinFailure) have only a list
+//! [`Event::Waiting`](crate::event::Event::Waiting) and [`JoinFailure`](crate::event::JoinFailure) have only a list
 //! of seeds, and public types can't grow. So users get a [`Search`] as such a list, whose first row
 //! sums up the others. Only this module knows that layout.
 
@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use crate::seeds::SeedName;
 use crate::seeds::label::Label;
 
-use super::SeedAnswer;
+use crate::event::SeedAnswer;
 
 /// The result of a replica's search for a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Search {
     /// Stands for all hosts of `--join any:`.
-    pub(super) hosts: SeedName,
+    pub(crate) hosts: SeedName,
     /// The answer that best explains the wait.
     pub gist: SeedAnswer,
     /// A few addresses, and what each last answered.
