@@ -20,7 +20,7 @@ use super::status::VIEWS;
 use super::watch::watch;
 use crate::args::{MembersArgs, StatusFilter};
 use crate::exit::{Code, Failure};
-use crate::render::{as_heard, members_table, show, stale_note};
+use crate::render::{Layout, Paint, as_heard, members_table, show, stale_note};
 use crate::{output, remote};
 use program::Delivery;
 use selection::{Recent, is_same, select};
@@ -46,7 +46,7 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         if let Some(why) = &list.warning {
             output::complain(why);
         }
-        return output::line(&show(list.members.as_slice(), json, members_table)).map(|()| Code::Success);
+        return output::line(&show(list.members.as_slice(), json, table)).map(|()| Code::Success);
     }
     if !args.list.watch {
         let view = member.ask(async |client| settled_view(client, args).await)?;
@@ -77,8 +77,12 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
             Ok(((), shown))
         });
     }
-    let print = |list: &Delivery| output::line(&show(list.members.as_slice(), json, members_table));
+    let print = |list: &Delivery| output::line(&show(list.members.as_slice(), json, table));
     member.ask(async |client| follow(client, args, &print).await)
+}
+
+fn table(members: &[Member], paint: Paint) -> String {
+    members_table(members, Layout::of_stdout(), paint)
 }
 
 fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
@@ -149,9 +153,9 @@ fn text(args: &MembersArgs, view: &View) -> Result<String, Failure> {
         Err(why) if view.members.is_empty() || view.state == gms_api::State::Resting => why,
         Ok(list) if is_too_early(args, &list, &members) => FORMING.into(),
         _ => {
-            let table =
-                |members: &[Member], paint| members_table(members, paint) + &stale_note(view.stale, paint);
-            return Ok(show(members.as_slice(), args.list.json, table));
+            let with_note =
+                |members: &[Member], paint| table(members, paint) + &stale_note(view.stale, paint);
+            return Ok(show(members.as_slice(), args.list.json, with_note));
         }
     };
     Err(Failure { code: Code::Isolated, sentence: gms_text::escape(&why).into_owned() })

@@ -8,7 +8,7 @@ use gms_api::{Member, State, View};
 use super::watch::watch;
 use crate::args::{Listing, ViewArgs};
 use crate::exit::{Code, Failure};
-use crate::render::{as_heard, member_status, show, status_cell, view_text};
+use crate::render::{Layout, as_heard, member_status, show, status_cell, view_text};
 use crate::{output, remote};
 
 pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
@@ -19,7 +19,7 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
             view.members = as_heard(&view, &view.members);
         }
         view.members.retain(|member| is_selected(args, member));
-        show(&view, args.json, view_text)
+        show(&view, args.json, |view, paint| view_text(view, Layout::of_stdout(), paint))
     };
     if args.watch {
         return watch(&member, args.json, || {

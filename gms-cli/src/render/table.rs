@@ -3,8 +3,11 @@
 //! *Voters* count towards a majority. They are either fixed addresses (*seeds*), or chosen automatically
 //! among *replicas*, whose non-voters are *spares*.
 
+use std::io::IsTerminal as _;
+
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
+use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -26,34 +29,109 @@ const HEADINGS: [&str; 11] = [
     "TAGS",
 ];
 
-/// The table of these members' rows. The column of tags is left out where nobody has any.
-pub(crate) fn members_table(members: &[Member], paint: Paint) -> String {
-    let has_tags = members.iter().any(|member| !member.tags.is_empty());
-    let mut rows = vec![HEADINGS.map(String::from)];
-    rows.extend(members.iter().map(row));
-    if !has_tags {
-        rows.iter_mut().for_each(|row| row[HEADINGS.len() - 1].clear());
+/// How wide the table of members may be on a terminal.
+const TERMINAL_COLUMNS: usize = 100;
+/// The columns that a terminal can do without, the least useful first.
+const SPARE_HEADINGS: [&str; 6] = ["JOINED", "WATCHED BY", "RTT", "LOSS IN/OUT", "SILENT", "DUTY"];
+/// Tags push other columns out until they have this much room.
+const TAGS_COLUMNS: usize = 40;
+/// Tags keep this much room, however long the names are.
+const TAGS_COLUMNS_MIN: usize = 12;
+/// The space between two columns.
+const GAP: &str = "  ";
+
+/// Who reads a table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Layout {
+    /// A script may count the columns, so it gets all of them.
+    Pipe,
+    /// A person can't read lines that wrap.
+    Terminal,
+}
+
+impl Layout {
+    pub(crate) fn of_stdout() -> Self {
+        if std::io::stdout().is_terminal() { Self::Terminal } else { Self::Pipe }
     }
-    let lines = aligned(&rows);
+}
+
+/// The table of these members' rows. The column of tags is left out where nobody has any.
+pub(crate) fn members_table(members: &[Member], layout: Layout, paint: Paint) -> String {
+    let tags = |member: &Member| match layout {
+        Layout::Pipe => tags_text(&member.tags, "-"),
+        Layout::Terminal => tags_cell(member),
+    };
+    let mut rows = vec![HEADINGS.map(String::from)];
+    rows.extend(members.iter().map(|member| row(member, tags(member))));
+    drop_unused_tags(&mut rows);
+    let lines = match layout {
+        Layout::Pipe => aligned(&rows),
+        Layout::Terminal => fitted(&rows, TERMINAL_COLUMNS, &SPARE_HEADINGS),
+    };
     let tones = members.iter().map(member_tone);
     let rows = lines[1..].iter().zip(tones).map(|(line, tone)| paint.tone(tone, line));
     std::iter::once(paint.dim(&lines[0])).chain(rows).collect::<Vec<_>>().join("\n")
 }
 
+/// Empties the last column, which has the tags, if no member has any.
+pub(crate) fn drop_unused_tags<const N: usize>(rows: &mut [[String; N]]) {
+    if rows[1..].iter().all(|row| row[N - 1] == "-") {
+        rows.iter_mut().for_each(|row| row[N - 1].clear());
+    }
+}
+
 /// A line for each row, with each column as wide as its widest cell.
 pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
-    let mut widths = [0; N];
-    for row in rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.width());
+    let widths = widths(rows);
+    rows.iter().map(|row| padded(row.iter().cloned().zip(widths))).collect()
+}
+
+/// Like [`aligned`], but for a screen of `width` columns. The first row has the headings, and the last
+/// column has the tags.
+///
+/// It leaves out as many of the `spare` columns as it must, in that order, and then shortens the tags.
+/// Names and addresses stay whole, because people copy them.
+pub(crate) fn fitted<const N: usize>(rows: &[[String; N]], width: usize, spare: &[&str]) -> Vec<String> {
+    let widths = widths(rows);
+    let mut shown: Vec<usize> = (0..N - 1).collect();
+    let start_of_tags = |shown: &[usize]| shown.iter().map(|n| widths[*n] + GAP.len()).sum::<usize>();
+    for heading in spare {
+        let needed = match widths[N - 1] {
+            0 => start_of_tags(&shown) - GAP.len(),
+            tags => start_of_tags(&shown) + tags.min(TAGS_COLUMNS),
+        };
+        if needed > width {
+            shown.retain(|n| rows[0][*n] != *heading);
         }
     }
+    let room = width.saturating_sub(start_of_tags(&shown)).max(TAGS_COLUMNS_MIN);
     let line = |row: &[String; N]| {
-        let cells =
-            row.iter().zip(widths).map(|(cell, width)| cell.clone() + &" ".repeat(width - cell.width()));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+        let cells = shown.iter().map(|n| (row[*n].clone(), widths[*n]));
+        padded(cells.chain([(shortened(&row[N - 1], room), 0)]))
     };
     rows.iter().map(line).collect()
+}
+
+fn widths<const N: usize>(rows: &[[String; N]]) -> [usize; N] {
+    std::array::from_fn(|n| rows.iter().map(|row| row[n].width()).max().unwrap_or(0))
+}
+
+/// Joins cells, each of which comes with the width of its column.
+fn padded(cells: impl Iterator<Item = (String, usize)>) -> String {
+    let cells = cells.map(|(cell, width)| {
+        let padding = " ".repeat(width.saturating_sub(cell.width()));
+        cell + &padding
+    });
+    cells.collect::<Vec<_>>().join(GAP).trim_end().to_owned()
+}
+
+/// Cuts a text that is wider than `width`, and marks the cut.
+fn shortened(text: &str, width: usize) -> String {
+    if text.width() <= width {
+        return text.into();
+    }
+    let starts = text.char_indices().map(|(end, _)| &text[..end]);
+    format!("{}…", starts.take_while(|start| start.width() < width).last().unwrap_or_default())
 }
 
 /// Prepares members of `view` for a table. The dashboard's `distrust` has the same rule.
@@ -109,7 +187,7 @@ pub(crate) fn member_status(member: &Member) -> &str {
     }
 }
 
-fn row(member: &Member) -> [String; 11] {
+fn row(member: &Member, tags: String) -> [String; 11] {
     [
         member.name.clone(),
         status_cell(member),
@@ -121,8 +199,15 @@ fn row(member: &Member) -> [String; 11] {
         cell(member.watched_by.as_ref()),
         cell(member.rtt_us.map(gms_text::micros)),
         format!("{:.1}% / {:.1}%", member.loss_in * 100.0, member.loss_out * 100.0),
-        tags_text(&member.tags, "-"),
+        tags,
     ]
+}
+
+/// The cell `TAGS` on a terminal. It omits the result of the health check, which `STATUS` shows.
+pub(crate) fn tags_cell(member: &Member) -> String {
+    let mut tags = member.tags.clone();
+    tags.retain(|key, _| key != HEALTH_TAG && key != UNCHECKED_TAG);
+    tags_text(&tags, "-")
 }
 
 /// The tags on one line, or `none`.
@@ -135,7 +220,7 @@ pub(crate) fn tags_text(tags: &Tags, none: &str) -> String {
 pub(super) const MEMBERS_ONLY_LINE: &str = "mode         members only\n";
 
 /// The status in a few lines, and the table of members beneath.
-pub(crate) fn view_text(view: &View, paint: Paint) -> String {
+pub(crate) fn view_text(view: &View, layout: Layout, paint: Paint) -> String {
     let tone = match view.state {
         State::Member => Tone::Good,
         State::Joining | State::Resting | State::Leaving => Tone::Warn,
@@ -163,7 +248,9 @@ pub(crate) fn view_text(view: &View, paint: Paint) -> String {
         quorum.reachable, quorum.seeds, quorum.needed, quorum.may_lose
     );
     out.push_str(&vote_lines(view.voters.as_ref(), &contact));
-    out + "\n" + &members_table(&as_heard(view, &view.members), paint) + &stale_note(view.stale, paint)
+    out + "\n"
+        + &members_table(&as_heard(view, &view.members), layout, paint)
+        + &stale_note(view.stale, paint)
 }
 
 /// The lines on the voters, and on the spares of replicas. `contact` says how many are reachable.
@@ -194,7 +281,7 @@ fn connected(view: &View) -> String {
         _ if view.rest_left_ms > 0 => format!(", {} ms left", view.rest_left_ms),
         None => String::from(", a majority by itself"),
         Some(0) => String::new(),
-        Some(ms) => format!(", may act for at least {ms} ms more"),
+        Some(ms) => format!(", ready for at least {ms} ms more"),
     }
 }
 

@@ -111,16 +111,40 @@ fn the_table_of_members_has_a_row_each() {
 NAME      STATUS   DUTY    ADDRESS         VOTER  JOINED  SILENT  WATCHED BY  RTT     LOSS IN/OUT
 a         alive    member  127.0.0.1:7790  yes    view 2  12 ms   -           180 µs  0.0% / 1.5%
 orders-2  suspect  member  127.0.0.1:7790  yes    view 2  12 ms   -           180 µs  0.0% / 1.5%";
-    assert_eq!(members_table(&[a, b].map(sample), Paint(false)), expected);
+    assert_eq!(members_table(&[a, b].map(sample), Layout::Pipe, Paint(false)), expected);
 }
 
 #[test]
 fn tags_are_shown_where_somebody_has_some() {
     let (a, mut b) = (member("a", "alive"), member("b", "alive"));
     b["tags"] = json!({ "zone": "eu-1", "version": "2" });
-    let table = members_table(&[a, b].map(sample), Paint(false));
+    let table = members_table(&[a, b].map(sample), Layout::Pipe, Paint(false));
     let last: Vec<&str> = table.lines().map(|line| line.rsplit("  ").next().unwrap()).collect();
     assert_eq!(last, ["TAGS", "-", "zone=eu-1 version=2"], "{table}");
+}
+
+#[test]
+fn a_terminal_gets_at_most_100_columns() {
+    let table = |name: &str, tags: Value, layout| {
+        let mut member = member(name, "alive");
+        member["tags"] = tags;
+        members_table(&[sample(member)], layout, Paint(false))
+    };
+    assert_eq!(table("a", json!({}), Layout::Terminal), table("a", json!({}), Layout::Pipe));
+    let tags = json!({ "service": "web", "gms.health": "passing" });
+    let expected = "\
+NAME  STATUS  DUTY    ADDRESS         VOTER  SILENT  WATCHED BY  RTT     LOSS IN/OUT  TAGS
+a     alive   member  127.0.0.1:7790  yes    12 ms   -           180 µs  0.0% / 1.5%  service=web";
+    assert_eq!(table("a", tags, Layout::Terminal), expected);
+    for length in 1..50 {
+        let (name, tags) = ("n".repeat(length), json!({ "note": "界".repeat(length) }));
+        let shown = table(&name, tags.clone(), Layout::Terminal);
+        assert!(shown.lines().all(|line| unicode_width::UnicodeWidthStr::width(line) <= 100), "{shown}");
+        assert!(shown.contains(&name) && shown.contains("127.0.0.1:7790"), "{shown}");
+        assert!(shown.ends_with(&"界".repeat(length)) || shown.ends_with('…'), "{shown}");
+        let piped = table(&name, tags, Layout::Pipe);
+        assert!(piped.contains("JOINED") && piped.ends_with(&"界".repeat(length)), "{piped}");
+    }
 }
 
 #[test]
@@ -142,10 +166,10 @@ asked        a: isolated
 voters       1 of 3 reachable, 2 needed, 0 may be lost
 
 NAME  STATUS  DUTY  ADDRESS  VOTER  JOINED  SILENT  WATCHED BY  RTT  LOSS IN/OUT";
-    assert_eq!(view_text(&sample(status.clone()), Paint(false)), expected);
+    assert_eq!(view_text(&sample(status.clone()), Layout::Pipe, Paint(false)), expected);
     let mut alone = status;
     alone["connected_for_ms"] = json!(null);
-    let text = view_text(&sample(alone), Paint(false));
+    let text = view_text(&sample(alone), Layout::Pipe, Paint(false));
     assert!(text.contains("asked        a: isolated, a majority by itself"), "{text}");
 }
 
@@ -167,7 +191,7 @@ The cluster uses wire version 1.";
 fn members_that_drain_are_marked() {
     let member = |name: &str, drains: bool| json!({ "name": name, "status": "alive", "drains": drains });
     let (one, other) = (member("a", false), member("b", true));
-    let table = members_table(&[one, other].map(sample), Paint(false));
+    let table = members_table(&[one, other].map(sample), Layout::Pipe, Paint(false));
     let words: Vec<&str> = table.lines().skip(1).filter_map(|line| line.split_whitespace().nth(1)).collect();
     assert_eq!(words, ["alive", "draining"]);
 }

@@ -1,6 +1,6 @@
 //! Draws the screen of `gms top`: text first, so that it says the same without colours.
 
-use gms_api::{Cause, Event, Roles, View};
+use gms_api::{Cause, Event, Grade, View};
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
@@ -8,13 +8,16 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
 use crate::render::{
-    Tone, aligned, as_heard, event_tone, grade_word, member_tone, silence_cell, status_cell, top_rows,
+    Tone, as_heard, drop_unused_tags, event_tone, fitted, grade_word, member_tone, silence_cell, status_cell,
+    tags_cell, top_rows,
 };
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
 const LIST_LINES_MIN: usize = 4;
 /// Longest name that is shown whole.
 const NAME_COLUMNS_MAX: usize = 20;
+/// The columns of the members that make room for tags, the least useful first.
+const SPARE_HEADINGS: [&str; 3] = ["WATCHES", "DUTY", "RTT"];
 
 const HELP: &str = "\
 gms top shows the cluster as one member sees it.
@@ -26,7 +29,7 @@ gms top shows the cluster as one member sees it.
   q, Ctrl-C       Quit
   ?               Show this help; any key closes it
 
-Members stand in ring order, and each one watches the next. SILENT is the time
+Each member watches the next, and the last one the first. SILENT is the time
 since the member was last heard. LOSS shows packets lost from it and to it.
 
 Events are in UTC, the newest first. `gms events` prints them with their dates.
@@ -61,10 +64,11 @@ fn style(tone: Tone, has_colour: bool) -> Style {
 /// The whole screen, line by line.
 fn rows(screen: &mut Screen, width: usize, height: usize) -> Vec<Row> {
     let mut rows = head(screen, width, height);
-    let lists = [roles(&screen.state.roles), members(&screen.state.view), events(screen, width)];
+    let lists = [jobs(screen), members(&screen.state.view, width), events(screen, width)];
     // One line is for the footer, and each list wants a blank one after it.
     let room = height.saturating_sub(rows.len() + 1);
-    let lines = share(room, lists.each_ref().map(|list| list.len() + 1), screen.chosen);
+    let wanted = lists.each_ref().map(|list| if list.is_empty() { 0 } else { list.len() + 1 });
+    let lines = share(room, wanted, screen.chosen);
     let mut foot = String::from("q quit   arrows scroll, choose a list   ? help");
     for (n, mut list) in lists.into_iter().enumerate() {
         // The title and the blank line take two of a list's lines.
@@ -126,7 +130,9 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
         rows.extend(wrapped(&format!("{word}: {}", diagnosis.headline), width, "", tone));
         rows.extend(causes(&diagnosis.causes, width, height / 4));
     }
-    let voters = format!("{contact}; asked {} at {}", health.asked, screen.at);
+    let asked = format!("asked {} at {}", health.asked, screen.at);
+    // The headline has counted the voters, and a second count by another measure would seem to contradict it.
+    let voters = if health.health == Grade::NoMajority { asked } else { format!("{contact}; {asked}") };
     rows.extend([cluster, voters, String::new()].map(|line| (line, Tone::Plain)));
     rows
 }
@@ -149,11 +155,12 @@ fn causes(causes: &[Cause], width: usize, most: usize) -> Vec<Row> {
 }
 
 /// The members in ring order, under a title.
-fn members(view: &View) -> Vec<Row> {
+fn members(view: &View, width: usize) -> Vec<Row> {
     let members = as_heard(view, &view.members);
     let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
     let mut cells = vec![
-        ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES"].map(String::from),
+        ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES", "TAGS"]
+            .map(String::from),
     ];
     cells.extend(members.iter().map(|member| {
         let watched = members.iter().find(|other| other.watched_by.as_ref() == Some(&member.name));
@@ -166,10 +173,16 @@ fn members(view: &View) -> Vec<Row> {
             member.rtt_us.map_or_else(|| "-".into(), gms_text::micros),
             format!("{} / {}", percent(member.loss_in), percent(member.loss_out)),
             watched.map_or_else(|| "-".into(), |it| short(&it.name)),
+            tags_cell(member),
         ]
     }));
     let tones = members.iter().map(member_tone);
-    aligned(&cells).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
+    drop_unused_tags(&mut cells);
+    // The two columns are those before each row.
+    fitted(&cells, width.saturating_sub(2), &SPARE_HEADINGS)
+        .into_iter()
+        .zip(std::iter::once(Tone::Plain).chain(tones))
+        .collect()
 }
 
 /// A name that leaves room for the other columns.
@@ -180,14 +193,9 @@ fn short(name: &str) -> String {
     }
 }
 
-/// The roles with their owners, under a title.
-fn roles(roles: &Roles) -> Vec<Row> {
-    let none = if roles.stale == Some(true) { "JOBS: unknown" } else { "JOBS: none" };
-    let roles = &roles.roles;
-    if roles.iter().all(gms_api::Role::is_crontab) {
-        return vec![(String::from(none), Tone::Plain)];
-    }
-    top_rows(roles, jiff::Timestamp::now())
+/// The jobs with their owners, under a title. Without jobs, there is no title either.
+fn jobs(screen: &Screen) -> Vec<Row> {
+    if screen.has_jobs() { top_rows(&screen.state.roles.roles, jiff::Timestamp::now()) } else { Vec::new() }
 }
 
 /// What happened, under a title.

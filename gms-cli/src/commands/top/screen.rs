@@ -16,6 +16,8 @@ const PAGE: usize = 10;
 
 /// The lists on the screen, from top to bottom.
 pub(super) const LISTS: [&str; 3] = ["jobs", "members", "events"];
+const JOBS: usize = 0;
+const MEMBERS: usize = 1;
 
 /// Everything that is drawn.
 #[derive(Debug)]
@@ -41,23 +43,40 @@ pub(super) struct Screen {
 impl Screen {
     /// What is known at the beginning.
     pub(super) fn new(at: String, state: State, has_colour: bool) -> Self {
-        Self {
+        let mut screen = Self {
             at,
-            // Start at the jobs (0), or at the members (1) if there are no jobs to scroll.
-            chosen: usize::from(state.roles.roles.is_empty()),
+            chosen: JOBS,
             state,
             silent: None,
             events: VecDeque::new(),
             has_colour,
             shows_help: false,
             first: [0; LISTS.len()],
+        };
+        screen.skip_hidden_jobs(MEMBERS);
+        screen
+    }
+
+    /// Whether the list of jobs is shown.
+    pub(super) fn has_jobs(&self) -> bool {
+        !self.state.roles.roles.iter().all(gms_api::Role::is_crontab)
+    }
+
+    /// Moves the focus to the list `next`, if it is on the jobs and there are none.
+    fn skip_hidden_jobs(&mut self, next: usize) {
+        if self.chosen == JOBS && !self.has_jobs() {
+            self.chosen = next;
         }
     }
 
     /// Takes news, and breaks if the user wants to quit.
     pub(super) fn take(&mut self, news: News) -> ControlFlow<()> {
         match news {
-            News::State(state) => (self.state, self.silent) = (*state, None),
+            News::State(state) => {
+                self.state = *state;
+                self.silent = None;
+                self.skip_hidden_jobs(MEMBERS);
+            }
             News::Silent(why) => self.silent = Some(why),
             News::Event(mut event) => {
                 drop_own_join(&mut event.kind, &event.me);
@@ -90,8 +109,14 @@ impl Screen {
             KeyCode::PageDown => *first += PAGE,
             KeyCode::Home => *first = 0,
             KeyCode::End => *first = usize::MAX / 2,
-            KeyCode::Left => self.chosen = (self.chosen + LISTS.len() - 1) % LISTS.len(),
-            KeyCode::Right | KeyCode::Tab => self.chosen = (self.chosen + 1) % LISTS.len(),
+            KeyCode::Left => {
+                self.chosen = (self.chosen + LISTS.len() - 1) % LISTS.len();
+                self.skip_hidden_jobs(LISTS.len() - 1);
+            }
+            KeyCode::Right | KeyCode::Tab => {
+                self.chosen = (self.chosen + 1) % LISTS.len();
+                self.skip_hidden_jobs(MEMBERS);
+            }
             _ => {}
         }
         ControlFlow::Continue(())

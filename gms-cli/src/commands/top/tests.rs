@@ -95,6 +95,35 @@ q quit   arrows scroll, choose a list   ? help";
 }
 
 #[test]
+fn without_jobs_the_members_come_first() {
+    let mut tagged = member("a", "b", "alive");
+    tagged["tags"] = json!({ "service": "web", "zone": "eu-1", "gms.health": "passing" });
+    let mut state = state(&[tagged, member("b", "a", "alive")]);
+    state.roles.roles.clear();
+    let mut screen = Screen::new("127.0.0.1:7780".into(), state, false);
+    let expected = [
+        "> MEMBER  STATUS  VOTER  SILENT  RTT     LOSS IN/OUT  TAGS",
+        "  a       alive   yes    216 ms  1.4 ms  0% / 2%      service=web zone=eu-1",
+        "  b       alive   yes    216 ms  1.4 ms  0% / 2%      -",
+    ];
+    assert_eq!(drawn(&mut screen, 80, 24)[4..7], expected);
+    for (key, chosen) in
+        [(KeyCode::Left, "> EVENTS"), (KeyCode::Right, "> MEMBER"), (KeyCode::Right, "> EVENTS")]
+    {
+        assert!(screen.take(News::Key(key)).is_continue());
+        assert!(drawn(&mut screen, 80, 24).iter().any(|row| row.starts_with(chosen)), "{key}");
+    }
+}
+
+#[test]
+fn without_a_majority_voters_are_counted_once() {
+    let mut screen = troubled();
+    screen.state.health.health = gms_api::Grade::NoMajority;
+    let rows = drawn(&mut screen, 80, 24);
+    assert!(rows.iter().any(|row| row == "asked a at 127.0.0.1:7780"), "{rows:#?}");
+}
+
+#[test]
 fn a_hundred_members_scroll() {
     let mut screen = large(100);
     for key in [KeyCode::Right, KeyCode::End, KeyCode::Up] {
