@@ -43,21 +43,23 @@ pub(crate) fn command(args: &DiagramArgs) -> Result<Code, Failure> {
 /// Reads as much of the traces as the flags need.
 fn read(args: &DiagramArgs) -> Result<Traces, Failure> {
     let files = &args.traces;
-    if !is_time_chosen(args) {
+    if args.from.is_none() && args.to.is_none() {
         return Traces::read(files, None);
     }
-    let mut span = None;
-    // A time of day gets its date from the traces, so they are read twice. A pipe does not allow that.
-    if [args.from, args.to].iter().any(|it| matches!(it, Some(Moment::OfDay(_)))) {
-        if !files.iter().all(|file| file.is_file()) {
-            return Traces::read(files, None);
-        }
-        span = Traces::read(files, Some(u64::MAX..=u64::MAX))?.span;
+    let has_time_of_day = [args.from, args.to].iter().any(|it| matches!(it, Some(Moment::OfDay(_))));
+    if is_time_chosen(args) && !has_time_of_day {
+        let from_ns = args.from.map_or(0, |moment| nearest(moment, 0, 0));
+        let to_ns = args.to.map_or(u64::MAX, |moment| nearest(moment, 0, 0));
+        return Traces::read(files, Some(from_ns..=to_ns));
     }
-    let (first, last) = span.unwrap_or_default();
-    let from_ns = args.from.map_or(0, |moment| nearest(moment, first, last));
-    let to_ns = args.to.map_or(u64::MAX, |moment| nearest(moment, first, last));
-    Traces::read(files, Some(from_ns..=to_ns))
+    // The traces give a time of day its date, and `--around` its time. So they are read twice, which a
+    // pipe does not allow.
+    if !files.iter().all(|file| file.is_file()) {
+        return Traces::read(files, None);
+    }
+    let outline = Traces::read(files, Some(u64::MAX..=u64::MAX))?;
+    let window = choose(&outline, &incidents(outline.lines()), args)?.window;
+    Traces::read(files, Some(window.from_ns..=window.to_ns))
 }
 
 /// Whether the flags name the time to draw, and not just a time in which to look for an incident.
@@ -76,7 +78,8 @@ struct Part<'a> {
 /// The diagram, and what its reader must know.
 pub(super) fn draw(traces: &Traces, args: &DiagramArgs) -> Result<(Sequence, Vec<String>), Failure> {
     let all = incidents(traces.lines());
-    let part = choose(traces, &all, args)?;
+    let mut part = choose(traces, &all, args)?;
+    part.window.to_ns = traces.cut_at.unwrap_or(part.window.to_ns);
     let about: Vec<String> = match part.incident {
         Some(incident) => incident.members(),
         None => all.iter().filter(|it| it.is_within(part.window)).flat_map(Incident::members).collect(),
@@ -125,7 +128,7 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
             stamp(last)
         )));
     }
-    let window = Window { from_ns, to_ns: traces.cut_at.unwrap_or(to_ns), zero_ns: from_ns };
+    let window = Window { from_ns, to_ns, zero_ns: from_ns };
     if is_time_chosen(args) {
         return Ok(Part { window, incident: None });
     }

@@ -82,6 +82,11 @@ pub(super) fn incidents<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<Incide
     incidents
 }
 
+/// Whether [`incidents`] needs this line.
+pub(super) fn is_part_of_incident(line: &Line) -> bool {
+    !facts(line).is_empty()
+}
+
 fn facts(line: &Line) -> Vec<(Fact, &str)> {
     let me = line.me.as_str();
     match line.event.as_str() {

@@ -3,7 +3,8 @@
 //! A line's time counts from its machine's boot. Adding the boot's wall-clock time makes the files
 //! comparable.
 //!
-//! Most of a trace are messages. If the user has chosen a time, only those near it are kept.
+//! Most of a trace are messages, and the views that record each lock and each run. If the user has chosen
+//! a time, only those near it are kept.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use gms_text::{Lines, Skipped};
 use jiff::Timestamp;
 
+use super::incidents::is_part_of_incident;
 use crate::exit::Failure;
 use crate::trace::{Line, parse};
 
@@ -27,7 +29,7 @@ const SAME_CLOCK_NS: u64 = 100_000_000;
 
 /// How far outside the chosen time messages are kept, so that those inside find their other half.
 const MARGIN_NS: u64 = 10_000_000_000;
-/// How many messages of the chosen time are kept of each file: far more than a diagram has rows.
+/// How many messages and routine events of the chosen time are kept of each file: far more than a diagram has rows.
 pub(super) const MESSAGES_MAX: usize = 20_000;
 
 /// The contents of all trace files.
@@ -48,7 +50,7 @@ pub(super) struct Traces {
 }
 
 impl Traces {
-    /// Reads all files. With a `chosen` time, it keeps only the events of other times.
+    /// Reads all files. With a `chosen` time, it keeps only the outline of other times.
     ///
     /// # Errors
     ///
@@ -124,7 +126,7 @@ impl Traces {
         self.span = Some(self.span.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
         let lines = self.members.entry(line.me.clone()).or_default();
         if let Some(chosen) = &self.chosen
-            && !matches!(line.step.as_str(), "incarnation" | "event")
+            && !is_outline(&line)
         {
             *messages += usize::from(chosen.contains(&at));
             if *messages > MESSAGES_MAX {
@@ -161,6 +163,13 @@ fn is_plausible(line: &Line) -> bool {
 fn is_drawn(line: &Line) -> bool {
     matches!(line.step.as_str(), "incarnation" | "sent" | "received" | "probe_done" | "event")
         && !line.is_periodic()
+}
+
+/// Whether a line is needed whatever its time: to order the lanes, and to find and list the incidents.
+fn is_outline(line: &Line) -> bool {
+    let is_early_warning = matches!(line.event.as_str(), "member_quiet" | "member_heard");
+    let has_joiners = line.step == "event" && !line.joined.is_empty();
+    line.step == "incarnation" || is_early_warning || has_joiners || is_part_of_incident(line)
 }
 
 fn unreadable(file: &Path, error: &io::Error) -> Failure {

@@ -150,3 +150,25 @@ fn a_chosen_time_bounds_the_messages_in_memory() {
     assert_eq!(read(&["--from", "14:01", "--to", "14:02"]), (81, false));
     assert_eq!(read(&["--from", "2026-01-02T14:01:00Z"]), (MESSAGES_MAX + 10, true));
 }
+
+#[test]
+fn an_end_bounds_the_views_in_memory() {
+    let view = r#""step":"event","event":"view_installed","view":2,"members":["a","b"]"#;
+    let suspicion = r#""step":"event","event":"member_suspected","member":"b","by":"a""#;
+    let is_incident = |second| second == 100 || second == 900;
+    let line = |second| (second, if is_incident(second) { suspicion } else { view });
+    let file = trace(&Vec::from_iter((0..1000).map(line)));
+    let kept = |flags: &[&str]| {
+        let words = [&["gms", "diagram", file.path().to_str().unwrap()], flags].concat();
+        let Command::Diagram(args) = Cli::from_words(words).unwrap().command else {
+            panic!("another command")
+        };
+        read(&args).unwrap().lines().count()
+    };
+    // Each end has a margin of ten seconds, and both incidents are kept.
+    assert_eq!(kept(&["--to", "14:01"]), 71 + 2);
+    assert_eq!(kept(&["--around", "b", "--to", "14:05"]), 23 + 1);
+    let (diagram, notes) = drawn(&file, &["--around", "b", "--to", "14:05"]).unwrap();
+    assert!(diagram.contains("+0.000    *    suspects b"), "{diagram}");
+    assert!(notes.contains("14:15:00.000Z  suspected: b"), "{notes}");
+}
