@@ -138,12 +138,7 @@ impl Settings {
             let arg = known(&all)
                 .find(|arg| arg.get_long() == Some(&flag))
                 .ok_or_else(|| (line, unknown(&key, &all)))?;
-            let values = values(&value).ok_or_else(|| {
-                (
-                    line,
-                    format!("{key} takes a text in quotes, a whole number, true, false, or a list of them"),
-                )
-            })?;
+            let values = values(&value).ok_or_else(|| (line, unusable(&key, &value)))?;
             check(arg, &values).map_err(|wrong| (line, wrong))?;
             if let Some(kind) = wrong_kind(arg, &value) {
                 let read = values.join(",");
@@ -287,6 +282,18 @@ fn values(value: &Value) -> Option<Vec<String>> {
         }
         Value::Float(_) | Value::Datetime(_) | Value::Table(_) => return None,
     })
+}
+
+/// Says how to write a value that no flag can take.
+fn unusable(key: &str, value: &Value) -> String {
+    match value {
+        _ if key == "tag" => r#"tag is a list of strings: write tag = ["service=web"]"#.into(),
+        Value::Table(_) => format!("{key} can't be a table: write {key} = \"VALUE\""),
+        Value::Float(_) | Value::Datetime(_) => {
+            format!("{key} can't be a fraction or a date: write its value in quotes")
+        }
+        _ => format!("{key} has an item that is no string: write each item in quotes"),
+    }
 }
 
 /// Has clap parse the values, so that it says the same as on the command line.
