@@ -70,7 +70,8 @@ Examples:
   gms undrain && gms wait --serving
   gms wait --members 5 --ready --timeout 2m
 
-Exits with code 1 when the time is over, and says what is missing.";
+If the wait is long, it says on stderr what is missing. Exits with code 1 when
+the time is over.";
 
 /// Arguments of `gms wait`.
 #[derive(Args, Clone, Debug)]

@@ -14,13 +14,44 @@ use crate::{output, remote};
 const PERIOD: Duration = Duration::from_millis(100);
 /// How long the command may outlast its timeout, to say why it gave up.
 const VERDICT_TAKES_MAX: Duration = Duration::from_secs(2);
+/// How long the command keeps quiet while no member answers. A member that starts beside it needs less.
+const QUIET_WITHOUT_ANSWER: Duration = Duration::from_secs(3);
+/// How long it keeps quiet otherwise, and between two notes. A new cluster is ready sooner, by default.
+const QUIET: Duration = Duration::from_secs(10);
+
+/// Decides when to say what the command waits for.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The last note, and how long the command had waited by then.
+    last: Option<(String, Duration)>,
+}
+
+impl Progress {
+    /// Returns a note on what is `missing`, if one is due.
+    fn note(&mut self, waited: Duration, has_answered: bool, missing: &str) -> Option<String> {
+        let is_due = match &self.last {
+            Some((said, at)) => said != missing && waited >= *at + QUIET,
+            None if has_answered => waited >= QUIET,
+            None => waited >= QUIET_WITHOUT_ANSWER,
+        };
+        if !is_due {
+            return None;
+        }
+        self.last = Some((missing.into(), waited));
+        Some(format!("still waiting: {missing}"))
+    }
+}
 
 /// Polls until the conditions hold. A default timeout grows with the cluster's failure-detection timeout.
 pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code, Failure> {
     let (began, mut timeout) = (clock::now(), args.timeout);
+    let mut progress = Progress::default();
     loop {
         let left = (began + timeout).since(clock::now());
-        let at = At { at: args.at.clone(), timeout: left.max(PERIOD), http_ca: args.http_ca.clone() };
+        // A frozen member must not hold the first note back. A slow one gets more time with each request.
+        let patience = clock::now().since(began).max(QUIET_WITHOUT_ANSWER);
+        let at =
+            At { at: args.at.clone(), timeout: left.clamp(PERIOD, patience), http_ca: args.http_ca.clone() };
         let answer = remote::first_reader(&at)?.ask(gms_api::internal::peek_view);
         if has_default_timeout && let Ok(view) = &answer {
             timeout = timeout.max(super::timeout::scaled(args.timeout, view));
@@ -44,6 +75,9 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
             let verdict = verdict.map_or_else(String::new, |line| format!("\n  {line}"));
             return Err(Failure::fault(format!("not ready after {timeout}: {missing}{verdict}")));
         }
+        if let Some(note) = progress.note(clock::now().since(began), has_answered, &missing) {
+            output::complain(&note);
+        }
         std::thread::sleep(PERIOD);
     }
 }
@@ -65,7 +99,16 @@ fn missing(view: &View, members: Option<usize>, ready: bool) -> Option<String> {
     // `--members` alone asks only for a count.
     let must_be_member = ready || members.is_none();
     let is_ready = view.state == State::Member || !must_be_member;
-    (!is_ready).then(|| format!("{} is {} (see gms status)", view.me, view.state))
+    if is_ready {
+        return None;
+    }
+    let state = match &view.state {
+        State::Resting => "is in a new cluster, which is not ready yet".into(),
+        State::Isolated => "has no contact with a majority of the voters".into(),
+        State::Excluded => "was removed from its cluster".into(),
+        other => format!("is {other}"),
+    };
+    Some(format!("{} {state} (see gms status)", view.me))
 }
 
 /// `--serving --members 3` reads like "three members serve", but scripts rely on what it does.
@@ -94,13 +137,29 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn only_a_long_wait_gets_notes() {
+        let note = |progress: &mut Progress, seconds, has_answered, missing| {
+            progress.note(Duration::from_secs(seconds), has_answered, missing)
+        };
+        let mut good_start = Progress::default();
+        assert_eq!(note(&mut good_start, 1, false, "no member"), None);
+        assert_eq!(note(&mut good_start, 8, true, "too new"), None);
+        let mut late = Progress::default();
+        assert_eq!(note(&mut late, 3, false, "no member").unwrap(), "still waiting: no member");
+        assert_eq!(note(&mut late, 4, true, "joining"), None);
+        assert_eq!(note(&mut late, 13, true, "joining").unwrap(), "still waiting: joining");
+        assert_eq!(note(&mut late, 50, true, "joining"), None);
+    }
+
+    #[test]
     fn what_is_missing_is_said() {
         let view =
             |state: &str| gms_api::testing::sample(json!({ "me": "a", "state": state, "members": [{}, {}] }));
         assert_eq!(missing(&view("member"), None, false), None);
         assert_eq!(missing(&view("resting"), Some(2), false), None);
-        assert_eq!(missing(&view("resting"), Some(2), true).unwrap(), "a is resting (see gms status)");
-        assert_eq!(missing(&view("resting"), None, false).unwrap(), "a is resting (see gms status)");
+        let too_new = "a is in a new cluster, which is not ready yet (see gms status)";
+        assert_eq!(missing(&view("resting"), Some(2), true).unwrap(), too_new);
+        assert_eq!(missing(&view("resting"), None, false).unwrap(), too_new);
         assert!(missing(&view("member"), Some(3), true).unwrap().starts_with("the cluster has 2 of 3"));
     }
 }

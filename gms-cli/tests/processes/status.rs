@@ -70,6 +70,14 @@ fn two_seeds_get_a_note_and_stay_healthy() {
 }
 
 #[test]
+fn a_wait_says_that_no_member_runs() {
+    let at = free_addr();
+    let (code, printed, said) = streams(&mut gms(&["wait", "--timeout", "5s", "--at", &at]));
+    assert_eq!((code, printed.as_str()), (1, ""), "{said}");
+    assert!(said.starts_with("gms: still waiting: ") && said.lines().next().unwrap().contains(&at), "{said}");
+}
+
+#[test]
 fn scripts_wait_for_the_cluster() {
     let members = cluster(2);
     let at = &members[0].http;
