@@ -92,8 +92,7 @@ pub(crate) const WITHHOLDS: &str = "has changed clusters, and waits for its form
 pub fn current_list(view: &View) -> Result<MemberList, String> {
     let why = match &view.state {
         State::Member | State::Resting if view.stale != Some(true) => return Ok(MemberList::new(view, None)),
-        State::Joining if view.voters.is_some() => "has not joined a cluster yet (see gms status)",
-        State::Joining => "has not joined a cluster yet (see gms seeds)",
+        State::Joining => "has not joined a cluster yet (see gms status)",
         State::Resting => WITHHOLDS,
         State::Excluded => "was removed from its cluster (see gms status)",
         State::Leaving => "is leaving its cluster",
@@ -174,4 +173,15 @@ pub const FORMING: &str = "the cluster has just started, and members may still b
 /// Returns a copy without the numbers that change all the time.
 pub fn without_measurements(member: &Member) -> Member {
     Member { silent_for_ms: 0, rtt_us: None, loss_in: 0.0, loss_out: 0.0, ..member.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_joiner_is_sent_to_status() {
+        let view = crate::testing::sample(serde_json::json!({ "me": "a", "state": "joining" }));
+        assert_eq!(current_list(&view).unwrap_err(), "a has not joined a cluster yet (see gms status)");
+    }
 }

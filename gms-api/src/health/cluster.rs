@@ -101,7 +101,7 @@ fn resting(view: &View) -> (String, String) {
             format!("{me} has joined, and waits for the voters to confirm that they hear it."),
             format!("gms wait; if this lasts, {}", check_ports("the voters", me)),
         ),
-        left => (format!("The cluster is new. Its members may act in {left} s."), "gms wait".into()),
+        left => (format!("The cluster is new. Its members will be ready in {left} s."), "gms wait".into()),
     }
 }
 
@@ -279,15 +279,20 @@ fn not_back<'a>(
     missing
 }
 
-pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
+/// Returns the command that gives a failed member up.
+pub(crate) fn remove_command(name: &str) -> String {
     let word = argument(name);
     // No flag may follow the `--` before such a name.
-    let removal = if name.starts_with('-') {
-        format!("--reason retired {word}")
+    if name.starts_with('-') {
+        format!("gms remove --reason retired {word}")
     } else {
-        format!("{word} --reason retired")
-    };
-    let next = format!("gms why {word}; then start it, or give it up with gms remove {removal}");
+        format!("gms remove {word} --reason retired")
+    }
+}
+
+pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
+    let next =
+        format!("gms why {}; then start it, or give it up with {}", argument(name), remove_command(name));
     Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next).about([name])
 }
 

@@ -180,11 +180,6 @@ impl<'a> Grouping<'a> {
 /// The headline of a cluster without problems.
 fn healthy(health: &Health, members: &[Member]) -> String {
     let all = format!("{} member{}", health.members, if health.members == 1 { "" } else { "s" });
-    // These don't harm the cluster, but "healthy" alone would hide them.
-    let idle = [Service::Failing, Service::Draining].into_iter().filter_map(|state| {
-        let count = members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
-        (count > 0).then(|| format!("{count} {state}"))
-    });
     // A members-only cluster heals itself after any loss.
     let is_fragile = health.quorum.may_lose == 0 && !health.members_only && health.members != 1;
     let risk = if is_fragile { ", but no voter may fail" } else { "" };
@@ -193,18 +188,46 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     let bad_links = members.iter().filter(|it| it.bad_link == Some(true)).count();
     let state = if bad_links == quiet.len() { "quiet, because of packet loss or overload" } else { "quiet" };
     quiet.sort_unstable();
-    match (some(idle), health.quorum.may_lose) {
-        (idle, _) if !quiet.is_empty() => {
-            let verb = if quiet.len() == 1 { "is" } else { "are" };
-            let idle = if idle.is_empty() { idle } else { format!("{idle} among ") };
-            format!("{} {verb} {state}; the cluster works, with {idle}{all}{risk}", some(quiet.into_iter()))
-        }
-        (idle, _) if !idle.is_empty() => format!("the cluster works, with {idle} among {all}{risk}"),
-        (_, 0) => all + risk,
-        _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),
-        (_, 1) => format!("{all}, and any one host may fail"),
-        (_, hosts) => format!("{all}, and any {hosts} hosts may fail"),
+    let works = match out_of_service(members) {
+        Some(idle) if is_fragile => Some(format!("GMS works, but {idle}, and no voter may fail")),
+        Some(idle) => Some(format!("GMS works, but {idle}")),
+        None => None,
+    };
+    if !quiet.is_empty() {
+        let verb = if quiet.len() == 1 { "is" } else { "are" };
+        let works = works.unwrap_or_else(|| format!("the cluster works, with {all}{risk}"));
+        return format!("{} {verb} {state}; {works}", some(quiet.into_iter()));
     }
+    if let Some(works) = works {
+        return works;
+    }
+    match health.quorum.may_lose {
+        0 => all + risk,
+        _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),
+        1 => format!("{all}, and any one host may fail"),
+        hosts => format!("{all}, and any {hosts} hosts may fail"),
+    }
+}
+
+/// Counts the members that fail their checks or drain. They don't harm the cluster, but "healthy" alone
+/// would hide them.
+fn out_of_service(members: &[Member]) -> Option<String> {
+    let count = |state: Service| members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
+    let all = members.len();
+    let failing = match count(Service::Failing) {
+        0 => None,
+        1 if all == 1 => Some("the health check fails".into()),
+        count if count == all => Some(format!("all {all} health checks fail")),
+        count => Some(format!("the health check fails on {count} of {all} members")),
+    };
+    let draining = match count(Service::Draining) {
+        0 => None,
+        1 if all == 1 => Some("its only member is draining".into()),
+        1 => Some(format!("1 of {all} members is draining")),
+        count => Some(format!("{count} of {all} members are draining")),
+    };
+    let phrases: Vec<String> = failing.into_iter().chain(draining).collect();
+    (!phrases.is_empty()).then(|| phrases.join(", and "))
 }
 
 /// One phrase for each host that some jobs depend on alone.

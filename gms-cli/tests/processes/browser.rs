@@ -210,7 +210,7 @@ fn the_page_marks_quiet_and_unknown_members() {
     other.http("POST /v1/tags", r#"{"set": {"gms.health": "failing"}}"#);
     browser.wait_text(
         "verdict",
-        "text === 'Healthy: the cluster works, with 1 failing among 2 members, but no voter may fail.'",
+        "text === 'Healthy: GMS works, but the health check fails on 1 of 2 members, and no voter may fail.'",
     );
     browser.wait_text("events", "text.includes('other fails its health check') && !text.includes('token')");
     other.http("POST /v1/tags", r#"{"remove": ["gms.health"]}"#);

@@ -95,7 +95,7 @@ fn a_deploy_with_a_drain_looks_planned() {
     dir.write("full3", "");
     dir.wait_for("events", "the service of m3 is down during its drain");
     let status = stdout(&mut site.ask(0, "status"));
-    assert!(status.contains("1 draining") && !status.contains("check fails"), "{status}");
+    assert!(status.contains("1 of 4 members is draining") && !status.contains("check fails"), "{status}");
     fs::remove_file(dir.file("full3")).unwrap();
     dir.wait_for("events", "m3 passes its health check");
     stdout(&mut site.ask(3, "undrain"));
@@ -129,7 +129,7 @@ fn a_fault_after_a_deploy_comes_first() {
     site.hosts.dir.wait_for("log0", "m3 fails its health check");
     assert_has(&stdout(&mut site.ask(0, "history --json")), &[r#""absences":["#, r#""causes":["failing"]"#]);
     let gave_up = eventually(&mut site.ask(3, "wait --serving --timeout 200ms"), 1, "m3 is failing");
-    assert_has(&gave_up, &["\n  healthy: the cluster works, with 1 failing"]);
+    assert_has(&gave_up, &["\n  healthy: GMS works, but the health check fails on 1 of"]);
 
     site.members[3].end_by(Signal::KILL);
     let removed = "m3 does not serve: it was removed T ago, because its process ended.";

@@ -41,7 +41,7 @@ pub(super) async fn ready(call: Call) -> Result<Ready, Problem> {
         State::Isolated => {
             "it has no contact with a majority of the voters: start them, or look at the network"
         }
-        State::Resting => "the cluster is new, and nobody may act for it yet: wait a few seconds",
+        State::Resting => "the cluster is new, and no member is ready yet: wait a few seconds",
         State::Excluded => "it is out of the view: it joins again by itself unless it runs with --no-rejoin",
         State::Leaving => "it is leaving: ask another member",
     };

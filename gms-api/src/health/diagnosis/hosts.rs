@@ -77,7 +77,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             ),
         ),
         [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
-        [(_, _, first), ..] => {
+        [(first, ..), ..] => {
             let names = some(dead.iter().map(|&(name, ..)| name.clone()));
             let mut details: Vec<_> =
                 dead.iter().take(NAMED_MAX).map(|&(name, _, problem)| line(name, problem)).collect();
@@ -87,7 +87,10 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
                 details.push(format!("Without {voting}, {}.", margin(facts)));
             }
             let summary = format!("{} members failed and have not come back: {names}.", dead.len());
-            (summary, details, format!("for each, as for the first: {}", first.next))
+            let others: Vec<_> =
+                dead.iter().filter(|(_, seed, _)| seed.is_none()).map(|&(name, ..)| name).collect();
+            let replaceable = if has_majority { voting.as_str() } else { "" };
+            (summary, details, steps_for_several(first, &others, replaceable))
         }
     };
     grouping.add(words, |it| match it.kind.as_str() {
@@ -95,6 +98,27 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         "seed_missing" => dead.iter().any(|(_, seed, _)| concerns_seed(it, *seed)),
         _ => false,
     });
+}
+
+/// Returns the steps for several failed members: `others` had no vote, and the text `voters` names
+/// those that had one and can be replaced.
+///
+/// The two need different steps, because `gms remove` would leave a voter's seed missing.
+fn steps_for_several(first: &str, others: &[&String], voters: &str) -> String {
+    let mut steps =
+        vec![format!("start or reconnect them (gms why {} has the evidence)", gms_text::argument(first))];
+    match others {
+        [] => {}
+        [name] => steps.push(format!("or give {name} up with {}", cluster::remove_command(name))),
+        [name, ..] => {
+            let names = some(others.iter().map(|&name| name.clone()));
+            steps.push(format!("or give {names} up one by one, as with {}", cluster::remove_command(name)));
+        }
+    }
+    if !voters.is_empty() {
+        steps.push(format!("after a permanent loss of {voters}, see gms seeds set --help"));
+    }
+    steps.join("; ")
 }
 
 /// A voter has left, or this member has not seen it fail, as when the cluster has started again since.

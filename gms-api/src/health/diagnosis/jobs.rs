@@ -10,7 +10,7 @@ use gms_core::roles::label;
 use super::{Facts, Grouping};
 use crate::health::{CORRECT_CRONTAB, NAMED_MAX};
 use crate::values::some;
-use crate::{CRONTAB_PREFIX, JobState, Warning};
+use crate::{CRONTAB_PREFIX, JobState};
 
 /// The problems that follow when a job has no owner.
 const SYMPTOMS: [&str; 4] = ["job_ownerless", "job_starting", "run_overdue", "runs_missed"];
@@ -68,11 +68,37 @@ pub(super) fn alike(grouping: &mut Grouping<'_>) {
         ("candidate_unhealthy", "have a host whose health check fails"),
     ] {
         let problems = grouping.find(&[code]);
-        let [first, _, ..] = problems[..] else { continue };
-        let has_same_step = |it: &&Warning| it.next == first.next;
-        let each = if problems.iter().all(has_same_step) { "" } else { "for each, as for the first: " };
-        let details = problems.iter().take(NAMED_MAX).map(|it| it.what.clone()).collect();
-        let words = (format!("{} jobs {what}.", problems.len()), details, format!("{each}{}", first.next));
+        if problems.len() < 2 {
+            continue;
+        }
+        let named = &problems[..problems.len().min(NAMED_MAX)];
+        let details = named.iter().map(|it| it.what.clone()).collect();
+        let mut known = BTreeSet::new();
+        let steps: Vec<_> =
+            named.iter().map(|it| it.next.as_str()).filter(|step| known.insert(*step)).collect();
+        let mut next = steps.join("; ");
+        if problems.iter().any(|it| !known.contains(it.next.as_str())) {
+            next += "; gms status --verbose has the steps for the other jobs";
+        }
+        let words = (format!("{} jobs {what}.", problems.len()), details, next);
         grouping.add(words, |it| it.kind == code);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::sample;
+
+    #[test]
+    fn like_problems_give_each_distinct_step_once() {
+        let problems = [("a", "ack a"), ("b", "ack b"), ("c", "ack a")]
+            .map(|(what, next)| json!({ "kind": "runs_missed", "what": what, "next": next }));
+        let health = sample(json!({ "problems": problems }));
+        let mut grouping = Grouping::new(&health);
+        alike(&mut grouping);
+        assert_eq!(grouping.causes[0].next, "ack a; ack b");
     }
 }

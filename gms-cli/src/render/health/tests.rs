@@ -40,6 +40,14 @@ fn a_lost_voter() {
 }
 
 #[test]
+fn a_voter_and_a_worker_get_different_steps() {
+    let health = Cluster::after([Fault::Crash { host: 3 }, Fault::Crash { host: 2 }]).status(0);
+    let next = health.to_diagnosis().causes.remove(0).next;
+    assert!(next.contains("or give m3 up with gms remove m3 --reason retired"), "{next}");
+    assert!(next.ends_with("after a permanent loss of m2, see gms seeds set --help"), "{next}");
+}
+
+#[test]
 fn a_host_that_is_cut_off() {
     expect("cut-off", &Cluster::after([Fault::Down { host: 3 }]).status(3));
 }
@@ -92,6 +100,11 @@ fn failing_services() {
         cluster.world.run_for(T);
     }
     expect("failing-services", &cluster.status(0));
+    for host in [0, 1] {
+        cluster.world.command_on(host, Command::SetTags(vec![(HEALTH_TAG.into(), "failing".into())]));
+        cluster.world.run_for(T);
+    }
+    assert_eq!(cluster.status(0).to_diagnosis().headline, "GMS works, but all 4 health checks fail");
 }
 
 #[test]
