@@ -106,7 +106,7 @@ fn change(PastView { changes, size, .. }: &PastView) -> String {
         let reason = changes.expulsion(name).map_or("no reason", |it| &it.reason);
         format!("{name} was removed by an operator ({reason})")
     }));
-    parts.extend(gone.iter().map(|name| format!("{name} was gone")));
+    parts.extend(gone.iter().map(|name| format!("{name} was no longer listed")));
     parts.extend(changes.member_sentences().chain(changes.job_sentences()));
     parts.join("; ")
 }

@@ -142,7 +142,7 @@ fn history_says_who_lacked_the_majority() {
     wait_one_view(members.iter());
     members[0].signal(Signal::STOP);
     let said = eventually(&mut ask(&members[1], "history"), 0, "Meanwhile, m1 itself lacked a majority.");
-    assert_has(&said, &["m1 lost contact with a majority of the voters", "m0 went out of service"]);
+    assert_has(&said, &["m1 lost contact with a majority of the voters", "m1 has not heard m0 since"]);
     members[0].signal(Signal::CONT);
     eventually(&mut ask(&members[1], "history"), 0, "m1 regained contact with a majority of the voters");
 }

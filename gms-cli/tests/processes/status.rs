@@ -44,7 +44,11 @@ fn status_has_its_own_exit_codes() {
     let text = ask(2, &["status", "--at", &at]);
     assert!(text.starts_with("no majority"), "{text}");
     expect(&at, "why m1", 0, "m1 has had no contact with a majority of the voters for");
-    expect(&at, "why m2", 0, "can't know whether m2 serves");
+    // A peer is marked as quiet only if this member heard another one while it was late.
+    let why = ask(0, &["why", "m2", "--at", &at]);
+    let doubts =
+        ["m0 has not heard m2 since", "m0 misses heartbeats from m2", "can't know whether m2 serves"];
+    assert!(doubts.iter().any(|doubt| why.contains(doubt)), "{why}");
     members[0].end_by(Signal::KILL);
     ask(3, &["status", "--at", &at]);
 }

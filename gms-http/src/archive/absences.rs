@@ -62,7 +62,7 @@ impl Cause {
             Self::Leaving => ("leaving", "it began to shut down"),
             Self::Left => ("left", "it left the cluster"),
             Self::Removed => ("removed", "it was removed"),
-            Self::Gone => ("gone", "it was missing from the view"),
+            Self::Gone => ("gone", "it was missing from the member list"),
         }
     }
 
@@ -169,6 +169,11 @@ impl Absences {
     pub(super) fn of(&self, name: &str, isolations: &[Isolation<'_>]) -> Vec<gms_api::Absence> {
         let kept = self.members.get(name).into_iter().flat_map(|past| &past.kept);
         kept.map(|it| it.told(name, isolations)).collect()
+    }
+
+    /// Returns the time of day since which `name` is unheard, if nothing but that keeps it out of service.
+    pub(super) fn unheard_since(&self, name: &str) -> Option<String> {
+        self.members.get(name)?.kept.last()?.unheard_since()
     }
 
     /// Returns the change that has put `name` into its present state, if that is `service`.
@@ -298,6 +303,14 @@ impl Absence {
         self.causes.contains(&Cause::Quiet) || self.causes.contains(&Cause::BadLink)
     }
 
+    /// Returns the time of day of its start, if it goes on and this member has seen nothing but silence.
+    fn unheard_since(&self) -> Option<String> {
+        let is_only_silence = self.causes.iter().all(|it| matches!(it, Cause::Quiet | Cause::Gone));
+        let since = Timestamp::from_microsecond(self.since_us).ok()?;
+        let bound = if self.is_late.0 { " or earlier" } else { "" };
+        (is_only_silence && self.end.is_none()).then(|| format!("{} UTC{bound}", since.strftime("%H:%M:%S")))
+    }
+
     /// Returns when it ended: never if it goes on, and at once if its length is unknown.
     fn until_us(&self) -> i64 {
         if self.end.is_none() {
@@ -338,7 +351,16 @@ impl Absence {
         // The text for `Unheard` has the same doubt already.
         let may_be_own_fault = self.was_quiet() && self.end != Some(State::Unheard);
         let isolation = isolations.iter().find(|it| it.overlaps(self.since_us, self.until_us()));
-        if may_be_own_fault && let Some(isolation) = isolation {
+        let isolation = isolation.filter(|_| may_be_own_fault);
+        // A member that went on without the others has dropped them from its list by itself.
+        let split = isolations.last().filter(|it| it.ended_in_split() && self.causes.contains(&Cause::Gone));
+        // The other member may serve well, beyond the cut.
+        if let Some(cut) = isolation.or(split)
+            && let Some(since) = self.unheard_since()
+        {
+            told.text = format!("{} has not heard {name} since {since}.", cut.start.me);
+        }
+        if let Some(isolation) = isolation {
             told.text += &format!(" Meanwhile, {} itself lacked a majority.", isolation.start.me);
         }
         told

@@ -60,9 +60,9 @@ pub(super) fn check(checker: &str, reason: &Reason) -> String {
         Reason::Refused | Reason::Disconnected => "its address refuses connections",
         Reason::Replaced => "another process answers at its address",
         Reason::Requested => "somebody asked for it",
-        _ => "the suspect was silent",
+        _ => "it was silent",
     };
-    format!("{checker} began a final check, because {cause}.")
+    format!("{checker} began to check it, because {cause}.")
 }
 
 fn finding(Verifier { by, finding, .. }: &Verifier) -> String {

@@ -247,7 +247,7 @@ fn ended_how(name: &str, event: &Event, now: Now<'_>) -> Words {
             Some(format!("Look at the log of {name}. If it kept running, look at its network to {me}.")),
         ),
         None => Words::new(
-            format!("it was missing from the view that {me} got {ago} ago"),
+            format!("it was missing from the member list that {me} got {ago} ago"),
             Some("Another member may have seen why: ask on its host.".into()),
         ),
     }

@@ -3,7 +3,7 @@
 //! From the small side of a cut, the healthy members are the ones that go quiet. So whatever tells of
 //! their silence must also tell of this member's own isolation.
 
-use gms_api::{Event, EventKind as Kind};
+use gms_api::{Event, EventKind as Kind, ExclusionCause};
 
 use super::Memory;
 use super::story::time;
@@ -22,6 +22,12 @@ impl<'a> Isolation<'a> {
     pub(super) fn events(&self) -> impl Iterator<Item = &'a Event> + use<'a> {
         let is_return = |end: &&Event| matches!(end.kind, Kind::Connected(_) | Kind::QuorumRegained(_));
         std::iter::once(self.start).chain(self.end.filter(is_return))
+    }
+
+    /// Whether the member then went on in another cluster, as a members-only replica does.
+    pub(super) fn ended_in_split(&self) -> bool {
+        self.end
+            .is_some_and(|end| matches!(end.kind, Kind::Excluded { cause: ExclusionCause::OtherCluster, .. }))
     }
 
     /// Whether it shares a moment with this span of Unix times.

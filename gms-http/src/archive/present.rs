@@ -102,10 +102,7 @@ pub(super) fn of_missing(memory: &Memory, name: &str, now: Now<'_>) -> Option<Wo
             Some(format!("To see what keeps {me} out, run gms status there.")),
         ),
         Some(Service::Quiet) => {
-            let text = format!(
-                "{me} can't know whether {name} serves: {name} has been quiet{}, but {me} itself may be cut off.",
-                lasting(memory, name, now)
-            );
+            let text = format!("{}, but {me} itself may be cut off.", silence(memory, name, now));
             Words::new(text, Some(check_own_network(me)))
         }
         Some(Service::Serving) => {
@@ -142,6 +139,15 @@ fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
     Some(Words::new(format!("{name} does not serve: {what}{}.", lasting(memory, name, now)), advice))
 }
 
+/// Says what a member that may be cut off has seen of a quiet one.
+fn silence(memory: &Memory, name: &str, now: Now<'_>) -> String {
+    let me = now.me;
+    match memory.absences.unheard_since(name) {
+        Some(since) => format!("{me} has not heard {name} since {since}"),
+        None => format!("{me} misses heartbeats from {name}"),
+    }
+}
+
 /// Returns ` for 3.0 s`, or nothing if the start of the present state is not recorded.
 fn lasting(memory: &Memory, name: &str, now: Now<'_>) -> String {
     let Some(start) = now.service.and_then(|service| memory.absences.start_of(name, service)) else {
@@ -173,7 +179,6 @@ fn without_majority(
     now: Now<'_>,
 ) -> Words {
     let me = now.me;
-    let quiet_for = lasting(memory, name, now);
     let lasting = majority_lost(memory).map_or_else(String::new, |lost| format!(" for {}", now.age(lost)));
     let cut = format!("{me} has had no contact with a majority of the voters{lasting}");
     let text = match (refusal, absence) {
@@ -184,7 +189,7 @@ fn without_majority(
         ),
         // From the small side of a cut, the healthy members are the quiet ones.
         (None, Some(_)) if now.service == Some(Service::Quiet) => {
-            format!("{me} can't know whether {name} serves: {name} has been quiet{quiet_for}, but {cut}.")
+            format!("{}, but {cut}.", silence(memory, name, now))
         }
         (None, Some(absence)) => format!("{} That may be outdated, because {cut}.", absence.text),
         (None, None) => format!("{cut}, so it can't know whether {}.", unknown(name, me)),

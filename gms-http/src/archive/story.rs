@@ -76,12 +76,12 @@ fn sentence(name: &str, event: &Event) -> Option<String> {
         }
         Kind::MemberCleared { by, .. } => format!("{by} cleared it: the suspicion ended."),
         Kind::Excluded { view, evidence: Some(_), .. } => {
-            format!("{name} learned that it is not in view {view}. The others had seen this:")
+            format!("{name} learned that the others had removed it (view {view}). They had seen this:")
         }
         Kind::Excluded { view, cause: cause @ ExclusionCause::OtherCluster, .. } => {
             format!("{name} dropped out of view {view}, because {}.", excluded(cause))
         }
-        Kind::Excluded { view, .. } => format!("{name} learned that it is not in view {view}."),
+        Kind::Excluded { view, .. } => format!("{name} learned that it is out of its cluster (view {view})."),
         Kind::TakeoverWaits { watcher, cause, reason, .. } => {
             let said =
                 format!("Its jobs waited, in case they were still running{}.", convert::doubt(cause, reason));
@@ -102,22 +102,18 @@ fn sentence(name: &str, event: &Event) -> Option<String> {
 fn change(name: &str, me: &str, view: u64, changes: &Changes) -> String {
     let is_in = |names: &[String]| names.iter().any(|it| it == name);
     if is_in(&changes.crashed) {
-        format!("{name} was removed: it is not in view {view}.")
+        format!("{name} was removed (view {view}).")
     } else if let Some(order) = changes.expulsion(name) {
-        format!("{} It is not in view {view}.", expelled(name, &order.by, &order.reason))
+        format!("{name} was removed by an operator at {} (view {view}): {}.", order.by, order.reason)
     } else if is_in(&changes.left) {
         format!("{name} left the cluster (view {view}).")
     } else if is_in(&changes.gone) && view == 1 {
         format!("{name} was out of reach when {me} went on in a new cluster.")
     } else if is_in(&changes.gone) {
-        format!("{name} was missing from the next view that {me} got (view {view}).")
+        format!("{name} was missing from the next member list that {me} got (view {view}).")
     } else {
         format!("{name} joined (view {view}).")
     }
-}
-
-fn expelled(name: &str, by: &str, reason: &str) -> String {
-    format!("{name} was removed by an operator at {by}: {reason}.")
 }
 
 /// When an event happened.

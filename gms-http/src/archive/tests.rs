@@ -21,8 +21,7 @@ const NOW: Now<'static> = Now {
     is_outside: false,
 };
 
-const QUIET_WITHOUT_MAJORITY: &str =
-    "a can't know whether c serves: c has been quiet, but a has had no contact";
+const QUIET_WITHOUT_MAJORITY: &str = "a misses heartbeats from c, but a has had no contact";
 
 fn event(second: u32, name: &str, mut fields: Value) -> Event {
     (fields["at"], fields["event"], fields["me"]) = (json!(at(second)), json!(name), json!("a"));
@@ -75,10 +74,10 @@ fn a_removal_is_a_story_with_times() {
     assert_eq!(summary, "c does not serve: it stopped answering 57.5 s ago, and was removed.");
     let expected = [
         "08.740 b reported it: no contact for 6.3 s.",
-        "08.750 a began a final check, because the suspect was silent.",
+        "08.750 a began to check it, because it was silent.",
         "10.000 b also probed it, and got no answer.",
         "10.000 a gave up after 1.2 s: no answer to 4 requests, and a new connection timed out.",
-        "10.000 c was removed: it is not in view 4.",
+        "10.000 c was removed (view 4).",
     ];
     assert_eq!(lines, expected);
 }
@@ -113,7 +112,7 @@ fn an_operator_is_named_with_the_reason() {
         summary,
         "c serves. It is a member again, since view 6. Before that, an operator at b removed it 59.0 s ago (old disk)."
     );
-    assert_eq!(lines, ["01.000 c was removed by an operator at b: old disk. It is not in view 5."]);
+    assert_eq!(lines, ["01.000 c was removed by an operator at b (view 5): old disk."]);
 }
 
 #[test]
@@ -358,6 +357,33 @@ fn only_silence_during_an_isolation_is_doubted() {
 }
 
 #[test]
+fn a_cut_off_member_reports_only_the_silence() {
+    let archive = archive(&[event(20, "isolated", json!({}))]);
+    let at_us = at(17).parse::<jiff::Timestamp>().unwrap().as_microsecond();
+    let change = json!({ "at_us": at_us, "member": "c", "addr": "127.0.0.1:1", "state": { "out": "quiet" }, "is_late": false });
+    archive.memory.lock().unwrap().absences.take(serde_json::from_value(change).unwrap());
+    let now = Now { joined_in: Some(1), service: Some(Service::Quiet), is_cut_off: true, ..NOW };
+    let story = explain(&archive, "c", now).unwrap();
+    let silence = format!("a has not heard c since {} UTC", &at(17)[11..19]);
+    assert!(story.summary.starts_with(&format!("{silence}, but a has had no contact")), "{story:?}");
+    assert_eq!(story.absences[0].text, format!("{silence}. Meanwhile, a itself lacked a majority."));
+}
+
+#[test]
+fn a_side_that_went_on_reports_only_silence() {
+    let split = event(22, "excluded", json!({ "view": 8, "cause": "other_cluster" }));
+    let archive = archive(&[event(20, "isolated", json!({})), split]);
+    let at_us = at(23).parse::<jiff::Timestamp>().unwrap().as_microsecond();
+    let change = json!({ "at_us": at_us, "member": "c", "addr": "127.0.0.1:1", "state": { "out": "gone" }, "is_late": true });
+    archive.memory.lock().unwrap().absences.take(serde_json::from_value(change).unwrap());
+    let story =
+        explain(&archive, "c", Now { service: Some(Service::Quiet), has_split_off: true, ..NOW }).unwrap();
+    let silence = format!("a has not heard c since {} UTC or earlier", &at(23)[11..19]);
+    assert_eq!(story.summary, format!("{silence}, but a itself may be cut off."));
+    assert_eq!(story.absences[0].text, format!("{silence}."));
+}
+
+#[test]
 fn a_member_that_hears_nobody_vouches_for_nobody() {
     let now = Now { joined_in: Some(1), service: Some(Service::Serving), alone_for_ms: Some(3000), ..NOW };
     let summary = explain(&archive(&[]), "b", now).unwrap().summary;
@@ -486,6 +512,6 @@ fn a_side_that_has_split_off_speaks_only_for_itself() {
     );
     assert_eq!(
         told(&archive, "c", Some(3)).0,
-        "c serves. It is a member since view 3. But it was missing from the view that a got 58.0 s ago."
+        "c serves. It is a member since view 3. But it was missing from the member list that a got 58.0 s ago."
     );
 }
