@@ -59,10 +59,10 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Silent => "silent",
-            Self::Replaced => "another incarnation answered at its address",
+            Self::Replaced => "another process answered at its address",
             Self::Requested => "requested",
             Self::SilentBesideAnother => "silent while another was checked",
-            Self::InOffice => "silent in office",
+            Self::InOffice => "silent while coordinator or next in line",
             Self::Refused => "its address refused a connection",
             Self::Disconnected => "its connection broke, and its address refused the next",
         })
@@ -245,16 +245,16 @@ impl Evidence {
                 None => {}
             }
         }
-        parts.push(format!("verdict {} after {} of silence", self.verdict, rounded(self.silent_for)));
+        parts.push(format!("found {} after {} of silence", self.verdict, rounded(self.silent_for)));
         if !self.fenced_by.is_empty() {
             let names: Vec<_> = self.fenced_by.iter().map(name_of).collect();
-            parts.push(format!("fenced by {}", names.join(", ")));
+            parts.push(format!("{} voted to remove it", names.join(", ")));
         }
         parts.join("; ")
     }
 }
 
-fn rounded(span: Duration) -> String {
+pub(crate) fn rounded(span: Duration) -> String {
     if span.as_secs() == 0 {
         format!("{} ms", span.as_millis())
     } else {

@@ -8,7 +8,7 @@ use super::parts::{
     Changes, CheckResult, Contact, ExclusionCause, Link, NAMED_MAX, QuorumChange, SeedReply, Turn,
     ViewSummary, Vitals,
 };
-use crate::evidence::{Reason, Verdict};
+use crate::evidence::{Connection, Evidence, Finding, Reason, Verdict};
 
 impl EventKind {
     /// Says what happened. The result is safe to print on a terminal.
@@ -24,10 +24,8 @@ impl EventKind {
             }
             Self::Joined(view) => format!("joined in {}", summary(view)),
             Self::Rejoined(view) => format!("joined again in {}", summary(view)),
-            Self::LeaseStarted { token } => {
-                format!("may act for the cluster from now on, with token {token}")
-            }
-            Self::LeaseEnded { .. } => "may not act for the cluster any more".into(),
+            Self::LeaseStarted { .. } => "ready".into(),
+            Self::LeaseEnded { .. } => "no longer ready".into(),
             Self::RoleAcquired(turn) => acquired(turn),
             Self::RoleLost(turn) => format!("does not own the role {} any more", label(&turn.role)),
             Self::HandoverAsked(turn) => {
@@ -38,14 +36,14 @@ impl EventKind {
             Self::Connected(_) => "connected: in contact with a majority of the voters again".into(),
             Self::QuorumLost(seeds) => quorum("lost", seeds),
             Self::QuorumRegained(seeds) => quorum("regained", seeds),
-            Self::Excluded { view, cause, evidence, reason, by, .. } => {
-                let why = match (evidence, by, reason) {
-                    (Some(evidence), ..) => &evidence.sentence,
-                    (_, Some(by), Some(reason)) => &format!("removed at {by} ({reason})"),
-                    _ => excluded(cause),
-                };
-                format!("excluded: not in view {view}; {why}")
+            Self::Excluded { evidence: Some(evidence), .. } => removed(evidence),
+            Self::Excluded { by: Some(by), reason: Some(reason), .. } => {
+                format!("an operator at {by} removed this member ({reason})")
             }
+            Self::Excluded { cause: ExclusionCause::OtherCluster, .. } => {
+                "this member gives its cluster up for another".into()
+            }
+            Self::Excluded { cause, .. } => format!("this member is out of its cluster: {}", excluded(cause)),
             Self::JoinerRefused { member, addr, reason, .. } => {
                 format!("refused {member} at {addr}: {reason}")
             }
@@ -55,27 +53,28 @@ impl EventKind {
             Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
-            Self::MemberQuiet { member } => format!("{member} is quiet"),
+            Self::MemberQuiet { member } => format!("{member} is quiet: it misses heartbeats"),
             Self::MemberHeard { member } => format!("{member} is heard again"),
+            Self::MemberCleared { member, by } if member == by => {
+                format!("{member} has shown that it is alive")
+            }
             Self::MemberCleared { member, by } => format!("{member} is alive, says {by}"),
             Self::TakeoverWaits { member, cause, reason, .. } => {
                 format!("the jobs of {member} wait, in case they are still running{}", doubt(cause, reason))
             }
-            Self::FinalCheckStarted { member, reason } => {
-                format!("final check of {member} begins: {}", words(reason.as_str()))
-            }
-            Self::FinalCheckPassed(result) => checked("passed", result),
-            Self::FinalCheckFailed(result) => checked("failed", result),
+            Self::FinalCheckStarted { member, reason } => checking(member, reason),
+            Self::FinalCheckPassed(result) => format!("checked {}: it is alive", result.member),
+            Self::FinalCheckFailed(result) => failed_check(result),
             Self::LinkDegraded(quality) => link("degraded", quality),
             Self::LinkRecovered(quality) => link("recovered", quality),
             Self::Paused { for_ms, vitals } => {
                 format!("this process stood still for {for_ms} ms{}", load(vitals.as_ref()))
             }
-            Self::CoordinatorChanged { from, to } => format!("coordinator is {to} after {from}"),
+            Self::CoordinatorChanged { from, to } => format!("{to} takes over from {from} as coordinator"),
             Self::Lagged { missed, restarted } => lagged(*missed, *restarted),
-            Self::Stopped { reason, .. } => format!("stopped: {}", words(reason)),
-            Self::Reunited { cluster_id, token, former_cluster_id, former_token, overlap_ms } => {
-                reunited((cluster_id, *token), (former_cluster_id, *former_token), *overlap_ms)
+            Self::Stopped { reason, .. } => stopped(reason),
+            Self::Reunited { cluster_id, former_cluster_id, overlap_ms, .. } => {
+                reunited(cluster_id, former_cluster_id, *overlap_ms)
             }
             Self::Unknown => "unknown event".into(),
         })
@@ -126,19 +125,26 @@ fn changed(view: &ViewSummary, changes: &Changes) -> String {
     let Changes { joined, left, crashed, expelled, gone, .. } = changes;
     // A member's first view lists everybody as joined, although the others have not moved.
     let is_first = joined.len() == view.size();
-    let (back, gone): (Vec<_>, _) = gone.iter().cloned().partition(|name| is_first && joined.contains(name));
+    // A member that has restarted or rejoined is in two lists, under two ids.
+    let has_departed = |name: &String| changes.departed().any(|it| it == name);
+    let (back, mut new): (Vec<_>, Vec<_>) = joined.iter().cloned().partition(has_departed);
+    if is_first {
+        new.clear();
+    }
+    let gone: Vec<_> = gone.iter().filter(|name| !back.contains(name)).cloned().collect();
     // A silent member may still run, behind a broken network.
     let (silent, crashed): (Vec<_>, _) = crashed.iter().cloned().partition(|name| {
         changes.silent.contains(name)
             || changes.evidence(name).is_some_and(|it| it.verdict == Verdict::Silent)
     });
     let kinds = [
-        if is_first { ("joined again", &back) } else { ("joined", joined) },
+        ("joined", &new),
         ("left", left),
         ("crashed", &crashed),
         ("stopped answering", &silent),
-        ("expelled", expelled),
-        ("gone", &gone),
+        ("removed by an operator", expelled),
+        ("no longer listed", &gone),
+        ("joined again", &back),
     ];
     let first = if is_first && back.is_empty() { "; its first view" } else { "" };
     String::from(first) + &kinds.map(|(kind, names)| listed(kind, names)).concat()
@@ -163,7 +169,7 @@ fn load(vitals: Option<&Vitals>) -> String {
     let Some(Vitals { cpu_pressure, datagrams_lost }) = vitals else { return out };
     // CPU pressure below 10 % is not worth a mention.
     if let Some(share) = cpu_pressure.filter(|share| *share >= 0.1) {
-        out.push_str(&format!("; the CPU was short {} of the time", percent(share)));
+        out.push_str(&format!("; processes waited for a CPU {} of the time", percent(share)));
     }
     if *datagrams_lost > 0 {
         out.push_str(&format!("; {datagrams_lost} datagrams did not fit the receive buffer"));
@@ -185,15 +191,23 @@ pub const fn excluded(cause: &ExclusionCause) -> &'static str {
         ExclusionCause::OtherCluster => "it gave this cluster up for another",
         ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",
-        _ => "it missed the view that removed it, or its address changed",
+        _ => "the others removed it while it was out of contact, or its address changed",
     }
 }
 
-fn reunited((cluster, token): (&str, u64), (former, last): (&str, u64), overlap_ms: u64) -> String {
+fn reunited(cluster: &str, former: &str, overlap_ms: u64) -> String {
     format!(
-        "reunited: cluster {former} (token {last}) has joined cluster {cluster} (token {token}); both worked for at most {}",
+        "reunited: cluster {former} has joined cluster {cluster}; both worked for at most {}",
         gms_text::millis(overlap_ms)
     )
+}
+
+fn stopped(reason: &str) -> String {
+    match reason {
+        "left" => "stopped: left the cluster".into(),
+        "excluded" | "let_go" => "stopped: out of its cluster, and told not to join again".into(),
+        other => format!("stopped: {}", words(other)),
+    }
 }
 
 fn lagged(missed: u64, restarted: bool) -> String {
@@ -219,14 +233,67 @@ fn suspicion(reason: &Reason, silence: u64, note: Option<&str>) -> String {
         }
         (Reason::InOffice, _) => format!("silent for {silence} while coordinator or next in line"),
         (Reason::Refused, _) => format!("its address refused a connection (last heard {silence} before)"),
+        (Reason::Disconnected, _) => String::from("its connection broke, and its address refused the next"),
         (Reason::Replaced, _) => String::from("another process answers at its address"),
         (Reason::Requested, Some(note)) if !note.is_empty() => format!("requested ({note})"),
         (other, _) => words(other.as_str()),
     }
 }
 
-fn checked(how: &str, result: &CheckResult) -> String {
-    format!("final check of {} {how}: {}", result.member, result.evidence.sentence)
+fn checking(member: &str, reason: &Reason) -> String {
+    match reason {
+        Reason::Silent | Reason::SilentBesideAnother | Reason::InOffice => {
+            format!("checking {member}, which is silent")
+        }
+        Reason::Refused | Reason::Disconnected => format!("checking {member}, which refuses connections"),
+        Reason::Replaced => format!("checking {member}, because another process answers at its address"),
+        Reason::Requested => format!("checking {member} on request"),
+        other => format!("checking {member}: {}", words(other.as_str())),
+    }
+}
+
+/// Gives the result and who else saw it. `gms why` and the event's JSON have the rest of the evidence.
+fn failed_check(CheckResult { member, evidence, .. }: &CheckResult) -> String {
+    let found = if evidence.verdict == Verdict::Gone {
+        proof(evidence).into()
+    } else if evidence.connection == Some(Connection::Sick) {
+        String::from("its application hangs")
+    } else {
+        format!("no answer for {}", gms_text::millis(evidence.silent_for_ms))
+    };
+    let agrees = |finding: &Finding| match finding {
+        Finding::Silent => evidence.verdict == Verdict::Silent,
+        Finding::Refused | Finding::Replaced => evidence.verdict == Verdict::Gone,
+        _ => false,
+    };
+    let witnesses = evidence.verifiers.iter().filter(|it| it.finding.as_ref().is_some_and(agrees));
+    let witnesses: Vec<_> = witnesses.map(|it| it.by.as_str()).collect();
+    if witnesses.is_empty() {
+        return format!("checked {member}: {found}");
+    }
+    format!("checked {member}: {found} (confirmed by {})", witnesses.join(", "))
+}
+
+/// Tells a member why the others have removed it.
+fn removed(evidence: &Evidence) -> String {
+    if evidence.verdict == Verdict::Gone {
+        return format!("the others removed this member, because {}", proof(evidence));
+    }
+    if evidence.connection == Some(Connection::Sick) {
+        return "the others removed this member, because its application hung".into();
+    }
+    format!("the others removed this member after {} of silence", gms_text::millis(evidence.silent_for_ms))
+}
+
+/// Says what showed that a process is gone. It names no cause, since a firewall can refuse connections too.
+fn proof(evidence: &Evidence) -> &'static str {
+    match evidence.connection {
+        Some(Connection::Elsewhere) => "it answered from another cluster",
+        Some(Connection::Replaced) => "another process answered at its address",
+        Some(Connection::Refused) => "its address refused connections",
+        _ if evidence.reason == Reason::Replaced => "another process answered at its address",
+        _ => "its process seemed to have ended",
+    }
 }
 
 fn link(how: &str, Link { member, loss_in, loss_out, rtt_us }: &Link) -> String {

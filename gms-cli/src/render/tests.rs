@@ -25,7 +25,30 @@ fn events_are_sentences() {
         (
             json!({ "event": "view_installed", "view": 9, "coordinator": "a", "members": ["a", "lb"], "joined": ["a", "lb"],
                     "left": [], "crashed": [], "expelled": [], "gone": ["c", "lb"] }),
-            "view 9: a, lb (coordinator a); joined again: lb; gone: c",
+            "view 9: a, lb (coordinator a); no longer listed: c; joined again: lb",
+        ),
+        (
+            json!({ "event": "view_installed", "view": 9, "coordinator": "a", "members": ["a", "b", "c"],
+                    "joined": ["b", "c"], "crashed": ["b"] }),
+            "view 9: a, b, c (coordinator a); joined: c; crashed: b; joined again: b",
+        ),
+        (json!({ "event": "lease_started", "token": 1_799_080_511_681_518_u64 }), "ready"),
+        (
+            json!({ "event": "member_suspected", "member": "c", "by": "b", "reason": "disconnected" }),
+            "b suspects c: its connection broke, and its address refused the next",
+        ),
+        (
+            json!({ "event": "final_check_started", "member": "c", "reason": "in_office" }),
+            "checking c, which is silent",
+        ),
+        (
+            json!({ "event": "final_check_failed", "member": "c", "evidence": { "verdict": "silent", "silent_for_ms": 6200,
+                    "verifiers": [{ "by": "b", "finding": "silent" }, { "by": "d", "finding": null }] } }),
+            "checked c: no answer for 6.2 s (confirmed by b)",
+        ),
+        (
+            json!({ "event": "final_check_failed", "member": "c", "evidence": { "verdict": "gone", "connection": "refused" } }),
+            "checked c: its address refused connections",
         ),
         (
             json!({ "event": "member_suspected", "member": "c", "by": "b", "reason": "silent", "silent_for_ms": 1250 }),
@@ -54,7 +77,7 @@ fn events_are_sentences() {
         ),
         (
             json!({ "event": "paused", "for_ms": 900, "cpu_pressure": 0.42, "datagrams_lost": 7 }),
-            "this process stood still for 900 ms; the CPU was short 42 % of the time; 7 datagrams did not fit the \
+            "this process stood still for 900 ms; processes waited for a CPU 42 % of the time; 7 datagrams did not fit the \
              receive buffer",
         ),
         (
@@ -70,8 +93,12 @@ fn events_are_sentences() {
             "isolated: no contact with a majority of the voters; it hears only a, and is heard only by a, b",
         ),
         (
-            json!({ "event": "excluded", "view": 9, "cause": "crashed", "evidence": { "sentence": "it was silent" } }),
-            "excluded: not in view 9; it was silent",
+            json!({ "event": "excluded", "view": 9, "cause": "crashed", "evidence": { "verdict": "silent", "silent_for_ms": 6200 } }),
+            "the others removed this member after 6.2 s of silence",
+        ),
+        (
+            json!({ "event": "excluded", "view": 9, "cause": "expelled", "by": "a", "reason": "old disk" }),
+            "an operator at a removed this member (old disk)",
         ),
         (json!({ "event": "stopped", "reason": "leave_timed_out" }), "stopped: leave timed out"),
     ] {

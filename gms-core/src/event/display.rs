@@ -5,7 +5,7 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::evidence::Verdict;
+use crate::evidence::{Verdict, rounded};
 use crate::model::label::label;
 
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
@@ -35,11 +35,9 @@ fn sentence(event: &Event) -> String {
         E::MemberSuspected { member, by, reason, .. } => {
             format!("{} suspects {}: {reason}", by.name, member.name)
         }
-        E::FinalCheckStarted { member, reason } => format!("final check of {} begins: {reason}", member.name),
-        E::FinalCheckPassed { member, .. } => format!("final check of {} passed", member.name),
-        E::FinalCheckFailed { member, verdict, .. } => {
-            format!("final check of {} failed: {verdict}", member.name)
-        }
+        E::FinalCheckStarted { member, reason } => format!("checking {}: {reason}", member.name),
+        E::FinalCheckPassed { member, .. } => format!("checked {}: it is alive", member.name),
+        E::FinalCheckFailed { member, verdict, .. } => format!("checked {}: it is {verdict}", member.name),
         E::MemberCleared { member, by } => format!("{} is alive, says {}", member.name, by.name),
         E::Quiet { member } => format!("{} is quiet", member.name),
         E::HeardAgain { member } => format!("{} is heard again", member.name),
@@ -47,12 +45,12 @@ fn sentence(event: &Event) -> String {
         E::QuorumRegained(report) => quorum("regained", report),
         E::Isolated(_) => "isolated: no contact with a majority of the voters".into(),
         E::Connected(_) => "connected: in contact with a majority of the voters again".into(),
-        E::Excluded { view, cause } => format!("excluded from view {view}: {}", excluded(cause)),
+        E::Excluded { cause, .. } => excluded(cause),
         E::Paused { lasted } => format!("this process stood still for {} ms", lasted.as_millis()),
         E::LinkDegraded(link) => format!("link degraded with {}", link.member.name),
         E::LinkRecovered(link) => format!("link recovered with {}", link.member.name),
-        E::LeaseStarted { token } => format!("may act for the cluster from now on, with token {token}"),
-        E::LeaseEnded { .. } => "may not act for the cluster any more".into(),
+        E::LeaseStarted { .. } => "ready".into(),
+        E::LeaseEnded { .. } => "no longer ready".into(),
         E::RoleAcquired { role, token } => format!("owns the role {}, with token {token}", label(role)),
         E::RoleLost { role, .. } => format!("does not own the role {} any more", label(role)),
         E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
@@ -63,7 +61,9 @@ fn sentence(event: &Event) -> String {
         E::JoinerRefused { joiner, address, reason } => {
             format!("refused {} at {address}: {reason}", joiner.name)
         }
-        E::CoordinatorChanged { from, to } => format!("coordinator is {} after {}", to.name, from.name),
+        E::CoordinatorChanged { from, to } => {
+            format!("{} takes over from {} as coordinator", to.name, from.name)
+        }
         E::Stopped { reason } => format!("stopped: {reason:#}"),
         E::Lagged(missed) => format!("{missed} events are missing here: the reader was too slow"),
         E::TakeoverWaits { member, why, .. } => format!("the roles of {} wait: {why}", member.name),
@@ -74,22 +74,29 @@ fn sentence(event: &Event) -> String {
     }
 }
 
-fn installed(ViewChange { view, joined, left, crashed, expelled, gone }: &ViewChange) -> String {
+fn installed(change: &ViewChange) -> String {
+    let ViewChange { view, joined, left, crashed, expelled, gone } = change;
     let is_large = view.len() > NAMED_MAX;
     // A member's first view lists everybody as joined, although the others have not moved.
     let is_first = joined.len() == view.len();
-    let is_back = |old: &&Subject| is_first && joined.iter().any(|new| new.name == old.name);
+    // A member that has restarted or rejoined is in two lists, under two ids.
+    let has_departed = |new: &&Subject| change.departed().any(|old| old.name == new.name);
+    let is_back = |old: &&Subject| joined.iter().any(|new| new.name == old.name);
     let removed =
         |verdict| crashed.iter().filter(move |it| it.evidence.verdict == verdict).map(|it| &it.member);
     [
         if is_large { format!("view {}: {} members", view.id(), view.len()) } else { view.to_string() },
-        if is_first { String::new() } else { listed("joined", joined.iter()) },
-        listed("joined again", gone.iter().filter(is_back)),
+        if is_first {
+            String::new()
+        } else {
+            listed("joined", joined.iter().filter(|new| !has_departed(new)))
+        },
         listed("left", left.iter()),
         listed("crashed", removed(Verdict::Gone)),
         listed("stopped answering", removed(Verdict::Silent)),
-        listed("expelled", expelled.iter().map(|it| &it.member)),
-        listed("gone", gone.iter().filter(|old| !is_back(old))),
+        listed("removed by an operator", expelled.iter().map(|it| &it.member)),
+        listed("no longer listed", gone.iter().filter(|old| !is_back(old))),
+        listed("joined again", joined.iter().filter(has_departed)),
     ]
     .concat()
 }
@@ -111,10 +118,25 @@ fn quorum(
 }
 
 fn excluded(cause: &ExclusionCause) -> String {
-    match cause {
-        ExclusionCause::Crashed(_) => "it failed a final check".into(),
-        ExclusionCause::Expelled { reason, by } => format!("removed at {by} ({reason})"),
-        ExclusionCause::OtherCluster => "it gave this cluster up for another".into(),
-        other => <&str>::from(other).replace('_', " "),
-    }
+    let why = match cause {
+        ExclusionCause::Crashed(evidence) if evidence.verdict == Verdict::Gone => {
+            return "the others removed this member, because its process seemed to have ended".into();
+        }
+        ExclusionCause::Crashed(evidence) => {
+            return format!(
+                "the others removed this member after {} of silence",
+                rounded(evidence.silent_for)
+            );
+        }
+        ExclusionCause::Expelled { reason, by } => {
+            return format!("an operator at {by} removed this member ({reason})");
+        }
+        ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
+        ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
+        ExclusionCause::OtherCluster => return "this member gives its cluster up for another".into(),
+        ExclusionCause::SeatTaken => "another process answers in this voter's place",
+        ExclusionCause::Recovered => "a new cluster starts without the lost voters",
+        _ => "the others removed it while it was out of contact, or its address changed",
+    };
+    format!("this member is out of its cluster: {why}")
 }

@@ -99,7 +99,7 @@ fn a_view_names_who_left_it_and_why() {
         "digest": digest,
         "removals": [{ "member": "m3", "evidence": {
             "sentence": "reported by m2 (silent, last heard 1.2 s before); checked by m1 for 250 ms: 4 requests, connection timed out; \
-                         m2 probed it: silent; verdict silent after 1.5 s of silence; fenced by m1, m2",
+                         m2 probed it: silent; found silent after 1.5 s of silence; m1, m2 voted to remove it",
             "checker": "m1",
             "reason": "silent",
             "accusations": [{ "by": "m2", "reason": "silent", "silent_for_ms": 1250, "age_ms": 251 }],

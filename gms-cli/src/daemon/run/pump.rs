@@ -193,8 +193,7 @@ mod tests {
             sentence(&sample(view), false)
         };
         assert_eq!(first_view(&["b"]), None);
-        assert_eq!(first_view(&["b", "c"]).unwrap(), "view 9: a, b (coordinator a); gone: c");
-        let restarted = first_view(&["a", "b"]).unwrap();
-        assert!(restarted.contains("gone: a") && restarted.contains("joined: a"), "{restarted}");
+        assert_eq!(first_view(&["b", "c"]).unwrap(), "view 9: a, b (coordinator a); no longer listed: c");
+        assert_eq!(first_view(&["a", "b"]).unwrap(), "view 9: a, b (coordinator a); joined again: a");
     }
 }

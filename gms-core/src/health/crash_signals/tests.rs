@@ -117,7 +117,7 @@ fn goodbyes_and_failures_are_no_signs() {
 fn a_probe_reports_a_replaced_member() {
     let mut test = watch_ended(WatchEnd::Broken);
     test.probe_brings(ProbeOutcome::Other(id(9)));
-    let accused = "100 ! m3 suspected by m2: another incarnation answered at its address";
+    let accused = "100 ! m3 suspected by m2: another process answered at its address";
     assert!(test.lines().contains(&accused.into()));
 }
 

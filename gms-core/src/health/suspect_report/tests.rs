@@ -193,7 +193,10 @@ fn the_successor_checks_a_silent_coordinator() {
     let mut test = Fixture::new(5, 2).after(1000, &[3, 4]);
     assert_eq!(
         test.lines_with("!"),
-        ["1000 ! m0 checked: silent in office", "1000 ! m1 checked: silent in office"]
+        [
+            "1000 ! m0 checked: silent while coordinator or next in line",
+            "1000 ! m1 checked: silent while coordinator or next in line"
+        ]
     );
     let mut third = Fixture::new(5, 2).after(2500, &[1, 3, 4]);
     assert!(third.lines_with("!").is_empty());

@@ -342,7 +342,7 @@ fn an_event_prints_as_one_line() {
     assert_eq!(event.to_string(), "view 3: m0, m1 (coordinator m0); left: m2");
     let cause = ExclusionCause::Expelled { reason: "it's\n\u{1b}".into(), by: "é".into() };
     let event = Event::Excluded { view: new.id(), cause };
-    assert_eq!(event.to_string(), r"excluded from view 3: removed at é (it's\n\u{1b})");
+    assert_eq!(event.to_string(), r"an operator at é removed this member (it's\n\u{1b})");
 }
 
 #[test]

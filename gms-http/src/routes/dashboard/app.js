@@ -280,7 +280,7 @@ function causeOf({ verdict, checker, silent_for_ms: silence }) {
 function noteDeaths({ token, at, crashed, joined, removals = [], expulsions = [], gone = [] }) {
   const note = (name, cause, detail) => deaths.set(`${token} ${name}`, { name, at, cause, detail });
   for (const name of gone) if (!joined.includes(name)) note(name, "Unknown. It failed or left while this member was out of contact.");
-  for (const name of crashed) note(name, "It failed a final check.");
+  for (const name of crashed) note(name, "It crashed or stopped answering.");
   for (const { member, evidence } of removals) note(member, causeOf(evidence), evidence.sentence);
   for (const { member, reason } of expulsions) note(member, `An operator removed it: ${reason}`);
 }
@@ -325,14 +325,6 @@ function drawChosen() {
   $("chosen").replaceChildren(...(told ? storyNodes(told) : []), node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
 }
 
-// An event's own text has all the evidence, which is too much for a list.
-function briefly({ event, member, evidence, text }) {
-  if (event === "final_check_passed") return `${member} answered its final check`;
-  if (event === "final_check_failed") return `${member} failed its final check. ${causeOf(evidence)}`;
-  if (event === "excluded" && evidence) return `this member was removed. ${causeOf(evidence)}`;
-  return text ?? event.replaceAll("_", " ");
-}
-
 function happened(event) {
   if (UNLISTED.includes(event.event) || event.routine) return;
   if (event.event === "view_installed") {
@@ -347,7 +339,7 @@ function happened(event) {
     // Each run and each lock takes two views or more, which would push out all other events.
     if (!hasMembers && !hasJobs && !hasChecks && !hasDrains) return;
   }
-  $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), briefly(event)));
+  $("events").prepend(node("li", { title: event.evidence?.sentence }, node("time", { datetime: event.at }, clock(event.at)), event.text ?? event.event.replaceAll("_", " ")));
   if ($("events").childElementCount > LINES_MAX) $("events").lastElementChild.remove();
 }
 
