@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSo
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use gms_core::internal::is_unanswered;
 use gms_core::member::canonical;
 use gms_core::seeds::SeedName;
 use rustix::io::Errno;
@@ -67,10 +68,7 @@ pub(crate) async fn try_look_up(seed: &str, patience: Duration) -> Option<Vec<So
     let found =
         tokio::time::timeout(patience, off_the_runtime(move || name.as_str().to_socket_addrs())).await;
     match found.ok()?? {
-        // The standard library gives only the text of EAI_AGAIN. These are glibc's and musl's.
-        Err(error) if ["Temporary failure", "Try again"].iter().any(|it| error.to_string().contains(it)) => {
-            None
-        }
+        Err(error) if is_unanswered(&error) => None,
         found => Some(found.into_iter().flatten().map(canonical).collect()),
     }
 }

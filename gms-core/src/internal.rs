@@ -39,6 +39,8 @@ pub use crate::platform::IS_LINUX;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::address::host_name::HostName;
 #[cfg(feature = "runtime")]
+pub use crate::runtime::address::resolve::is_unanswered;
+#[cfg(feature = "runtime")]
 pub use crate::runtime::address::sources::TwoSources;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::observe::blocked_udp::BlockedUdp;

@@ -7,5 +7,5 @@ pub(crate) mod host_name;
 pub(super) mod interfaces;
 pub(super) mod lifetimes;
 pub(super) mod network;
-pub(super) mod resolve;
+pub(crate) mod resolve;
 pub(crate) mod sources;

@@ -53,11 +53,17 @@ pub(super) async fn advertised(args: &RunArgs, bound: IpAddr) -> Result<Option<A
 
 async fn address_of(args: &RunArgs, name: &HostName, bound: IpAddr) -> Result<Advertise, Failure> {
     let (found, seeds) =
-        tokio::join!(network::look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));
-    name.choose(&found, bound, &seeds.concat()).map_err(|error| {
+        tokio::join!(network::try_look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));
+    let chosen = match &found {
+        Some(found) => name.choose(found, bound, &seeds.concat()),
+        None => Err(name.unanswered()),
+    };
+    chosen.map_err(|error| {
         // The user may have meant an interface.
         let as_interface = match &args.advertise {
-            Some(Advertised::On(network)) if found.is_empty() => network.address(&[]).err(),
+            Some(Advertised::On(network)) if found.is_none_or(|it| it.is_empty()) => {
+                network.address(&[]).err()
+            }
             _ => None,
         };
         // This is no mistake of usage: DNS may learn the name later, and a restart then succeeds.

@@ -12,7 +12,7 @@ use crate::runtime::address::advertise::{self, Advertise};
 use crate::runtime::address::interfaces::{has_interface, route_to};
 use crate::runtime::address::lifetimes::Lifetimes;
 use crate::runtime::address::network::{Network, NetworkError};
-use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver};
+use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver, is_unanswered};
 use crate::seeds::{SeedError, SeedName};
 
 /// A host name in `--advertise`, with an optional port.
@@ -48,6 +48,14 @@ impl HostName {
     /// Returns the name with a port, for a lookup.
     pub fn as_str(&self) -> &str {
         self.name.as_str()
+    }
+
+    /// Returns the error for a lookup that no name server has answered.
+    pub fn unanswered(&self) -> NetworkError {
+        NetworkError::HostName(format!(
+            "{self} does not resolve, because DNS does not answer: check the network and the name servers in \
+             /etc/resolv.conf, or name an IP address"
+        ))
     }
 
     /// Picks one of the addresses that a lookup has `found`, for a socket on `bound`.
@@ -125,7 +133,10 @@ impl FollowedName {
         seeds: &[SocketAddr],
     ) -> Result<(Self, Endpoint), NetworkError> {
         let (name, port) = host.name.host_and_port();
-        let found = lookup(name, port).unwrap_or_default();
+        let found = match lookup(name, port) {
+            Err(error) if is_unanswered(&error) => return Err(host.unanswered()),
+            found => found.unwrap_or_default(),
+        };
         let endpoint = advertise::choose(bound, Some(host.choose(&found, bound.addr.ip(), seeds)?), &[]);
         let local = LocalAddresses { bound: bound.addr, advertised: endpoint.addr, seat: None };
         Ok((Self { host, resolver: Resolver::new(local, lookup) }, endpoint))

@@ -46,6 +46,12 @@ pub(in crate::runtime) fn ipv4_first_lookup() -> Lookup {
     Arc::new(move |name, port| lookup(name, port).map(advertise::prefer_ipv4))
 }
 
+/// Whether a lookup has failed because no name server answers. The name may still exist.
+pub fn is_unanswered(error: &io::Error) -> bool {
+    // The standard library gives only the text of EAI_AGAIN. These are glibc's and musl's.
+    ["Temporary failure", "Try again"].iter().any(|it| error.to_string().contains(it))
+}
+
 /// Resolves all seeds once, in parallel. Blocks for at most [`FIRST_WAIT`].
 ///
 /// A name that does not resolve gets the address that `fallback` has for it.
