@@ -3,6 +3,9 @@
 //! The name may lead to an address that this host lacks, as behind NAT. So the member can't check the
 //! answer, but it refuses two that are common mistakes: loopback, which Debian gives a host's own name,
 //! and a pool of other hosts.
+//!
+//! A word such as `wg0` counts as a host name only until an interface of that name has an address. The
+//! interface may start late, and a wildcard in the search domain resolves any word.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -21,6 +24,8 @@ pub struct HostName {
     name: SeedName,
     /// Without a port, the member advertises that of its transport.
     has_port: bool,
+    /// The interface that the same text names, if the host lacked it at the start.
+    interface: Option<Network>,
 }
 
 impl HostName {
@@ -37,12 +42,16 @@ impl HostName {
         if is_number || name.address().is_some() {
             return Err(SeedError::Malformed { seed: text.into(), why: "has no valid host name" });
         }
-        Ok(Self { name, has_port: text.contains(':') })
+        Ok(Self { name, has_port: text.contains(':'), interface: None })
     }
 
     /// Reads the name of an interface as a host name, if this host has no such interface.
     pub fn in_place_of(network: &Network) -> Option<Self> {
-        if has_interface(network.interface()?) { None } else { Self::parse(&network.to_string()).ok() }
+        if has_interface(network.interface()?) {
+            return None;
+        }
+        let host = Self::parse(&network.to_string()).ok()?;
+        Some(Self { interface: Some(network.clone()), ..host })
     }
 
     /// Returns the name with a port, for a lookup.
@@ -138,6 +147,10 @@ impl FollowedName {
             found => found.unwrap_or_default(),
         };
         let endpoint = advertise::choose(bound, Some(host.choose(&found, bound.addr.ip(), seeds)?), &[]);
+        if host.interface.is_some() && !advertise::is_local(endpoint.addr) {
+            let ip = endpoint.addr.ip();
+            tracing::info!(target: "gms::address", "this host has no interface {host}, so --advertise takes it for a host name, which leads to {ip}");
+        }
         let local = LocalAddresses { bound: bound.addr, advertised: endpoint.addr, seat: None };
         Ok((Self { host, resolver: Resolver::new(local, lookup) }, endpoint))
     }
@@ -151,6 +164,11 @@ impl FollowedName {
         if is_urgent {
             self.resolver.refresh_all();
         }
+    }
+
+    /// Returns the interface of the same name, once it has an address.
+    pub(in crate::runtime) fn interface(&self) -> Option<&Network> {
+        self.host.interface.as_ref().filter(|it| it.address(&[]).is_ok())
     }
 
     /// Whether the name has stopped leading to `ip`. A failed lookup does not show that.

@@ -117,6 +117,7 @@ impl Driver {
         }
         self.addresses.next_check = now + CHECK_INTERVAL;
         self.follow_fallback(now);
+        self.prefer_interface();
         self.refresh_own_name();
         self.addresses.is_checked = false;
         self.check_address(now);

@@ -18,6 +18,7 @@ use crate::event::StopReason;
 use crate::io::Input;
 use crate::member::Endpoint;
 use crate::runtime::address::advertise;
+use crate::runtime::address::host_name::FollowedName;
 use crate::runtime::driver::Driver;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
@@ -109,6 +110,24 @@ impl Driver {
         // A change in DNS alone does not stop a member that works with its peers.
         let still_works = || self.is_in_contact() && advertise::is_local(current);
         name.has_left(current.ip()) && !still_works()
+    }
+
+    /// Follows an interface in place of the host name, once one of that name has an address. This is
+    /// final, so that a restart of a VPN does not bring a wildcard's address back.
+    //= docs/protocol.md#wr-23
+    pub(super) fn prefer_interface(&mut self) {
+        let Some(interface) = self.own_name.as_ref().and_then(FollowedName::interface) else { return };
+        let bound = self.transport.endpoint();
+        if advertise::on_network(bound, interface, &[]).is_err() {
+            let bound = bound.addr;
+            self.addresses.warn(format!(
+                "--advertise {interface} has no address in the IP family of {bound}: restart this member"
+            ));
+            return;
+        }
+        tracing::info!(target: "gms::address", "--advertise {interface} now means the interface of that name");
+        self.network = Some(interface.clone());
+        self.own_name = None;
     }
 
     /// Resolves the member's own name again, and warns if that has left it without an address to move to.
