@@ -112,13 +112,34 @@ fn listed_ips(bound: SocketAddr, seeds: &[SocketAddr]) -> Vec<IpAddr> {
     let mut listed: Vec<IpAddr> = here.iter().filter(leads_here).map(SocketAddr::ip).collect();
     if listed.len() > 1 {
         // A host may resolve its own name to all of its addresses, even that of a container bridge.
-        let routed =
-            sources(bound.ip(), &[&away[..], &[ANYWHERE_V4, ANYWHERE_V6]].concat(), &lasting_route_to);
-        let lifetimes = Lifetimes::read();
-        let place = |ip: &IpAddr| routed.iter().position(|source| source == ip).unwrap_or(usize::MAX);
-        listed.sort_by_key(|ip| (lifetimes.is_short_lived(*ip), place(ip)));
+        let order = RouteOrder::new(bound.ip(), &[&away[..], &[ANYWHERE_V4, ANYWHERE_V6]].concat());
+        listed.sort_by_key(|ip| order.key(*ip));
     }
     listed
+}
+
+/// Orders this host's addresses: lasting ones first, and then by the first target that they lead to.
+pub(super) struct RouteOrder {
+    sources: Vec<IpAddr>,
+    lifetimes: Lifetimes,
+}
+
+impl RouteOrder {
+    /// The `targets` must be on other hosts, because each of this host's addresses leads to itself.
+    pub(super) fn new(bound: IpAddr, targets: &[SocketAddr]) -> Self {
+        Self { sources: sources(bound, targets, &lasting_route_to), lifetimes: Lifetimes::read() }
+    }
+
+    /// Returns a key by which the best address sorts first.
+    pub(super) fn key(&self, ip: IpAddr) -> (bool, usize) {
+        let place = self.sources.iter().position(|source| *source == ip).unwrap_or(usize::MAX);
+        (self.lifetimes.is_short_lived(ip), place)
+    }
+
+    /// Whether the route to any target leaves from `ip`.
+    pub(super) fn is_source(&self, ip: IpAddr) -> bool {
+        self.sources.contains(&ip)
+    }
 }
 
 fn choose_with(

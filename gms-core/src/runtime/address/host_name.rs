@@ -11,9 +11,8 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::member::Endpoint;
-use crate::runtime::address::advertise::{self, Advertise};
-use crate::runtime::address::interfaces::{has_interface, route_to};
-use crate::runtime::address::lifetimes::Lifetimes;
+use crate::runtime::address::advertise::{self, Advertise, RouteOrder};
+use crate::runtime::address::interfaces::{bridge_ips, has_interface};
 use crate::runtime::address::network::{Network, NetworkError};
 use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver, is_unanswered};
 use crate::seeds::{SeedError, SeedName};
@@ -91,14 +90,14 @@ impl HostName {
             )));
         }
         usable.retain(|it| advertise::speaks(bound, it.ip()));
-        let sources: Vec<IpAddr> = seeds.iter().copied().filter_map(route_to).collect();
-        let lifetimes = Lifetimes::read();
+        let routes = routes_to(seeds, bound);
+        let bridges = bridge_ips();
         // The last key keeps the choice the same in whichever order DNS answers.
         usable.sort_by_cached_key(|addr| {
             let ip = addr.ip();
             let has_family = seeds.iter().any(|it| !it.ip().is_loopback() && it.is_ipv4() == ip.is_ipv4());
             let is_listed = seeds.iter().any(|it| it.ip() == ip);
-            let is_second_best = (!is_listed, !sources.contains(&ip), lifetimes.is_short_lived(ip));
+            let is_second_best = (!is_listed, routes.key(ip), bridges.contains(&ip));
             (ip != bound, !has_family, ip.is_ipv6(), !advertise::is_local(*addr), is_second_best, ip)
         });
         let Some(&best) = usable.first() else {
@@ -124,6 +123,33 @@ impl fmt::Display for HostName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name.host_and_port().0)
     }
+}
+
+/// Orders this host's addresses by its routes to the other hosts among `seeds`.
+///
+/// The default route has no say. A sole voter may have a second network there, which its peers can't reach.
+fn routes_to(seeds: &[SocketAddr], bound: IpAddr) -> RouteOrder {
+    let mut away: Vec<SocketAddr> = seeds.iter().copied().filter(|it| !advertise::is_local(*it)).collect();
+    // The choice must not depend on which name resolves first.
+    away.sort_unstable();
+    RouteOrder::new(bound, &away)
+}
+
+/// Whether peers are more likely to reach this host's address `new` than its address `old`. At boot, a
+/// host's own name may lead only to a container bridge, or the seeds may not resolve yet.
+pub(in crate::runtime) fn is_better(
+    new: SocketAddr,
+    old: SocketAddr,
+    bound: IpAddr,
+    seeds: &[SocketAddr],
+) -> bool {
+    if new == old || !advertise::is_local(new) || !advertise::is_local(old) {
+        return false;
+    }
+    let routes = routes_to(seeds, bound);
+    let bridges = bridge_ips();
+    let flaws = |ip: IpAddr| (!routes.is_source(ip), bridges.contains(&ip));
+    flaws(new.ip()) < flaws(old.ip())
 }
 
 /// A member's own name, which a thread keeps resolving.

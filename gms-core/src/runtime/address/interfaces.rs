@@ -56,6 +56,21 @@ pub(in crate::runtime) fn has_interface(_name: &str) -> bool {
     true
 }
 
+/// Returns the addresses of this host's bridges for containers and virtual machines. Every host with
+/// the same software has the same ones.
+pub(super) fn bridge_ips() -> Vec<IpAddr> {
+    let all = host_addresses().unwrap_or_default();
+    all.into_iter().filter(|it| is_inner_bridge(&it.interface)).map(|it| it.ip).collect()
+}
+
+/// Only the name tells such a bridge from one that has the host's real network, such as `br0` or `br-lan`.
+fn is_inner_bridge(interface: &str) -> bool {
+    const PREFIXES: [&str; 7] = ["docker", "podman", "cni", "virbr", "lxcbr", "lxdbr", "incusbr"];
+    // Docker names the bridge of each further network after its id.
+    let is_id = |id: &str| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit());
+    PREFIXES.iter().any(|it| interface.starts_with(it)) || interface.strip_prefix("br-").is_some_and(is_id)
+}
+
 /// The source address that the system would use towards `target`.
 pub(in crate::runtime) fn route_to(target: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr =
@@ -64,4 +79,17 @@ pub(in crate::runtime) fn route_to(target: SocketAddr) -> Option<IpAddr> {
     socket.connect(target).ok()?;
     let ip = socket.local_addr().ok()?.ip();
     (!ip.is_unspecified()).then_some(ip)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bridge_to_the_real_network_is_no_inner_one() {
+        let names =
+            ["docker0", "br-3f2a1b4c5d6e", "virbr0", "br0", "br-lan", "br-management1", "vmbr0", "eth0"];
+        let inner: Vec<_> = names.into_iter().filter(|it| is_inner_bridge(it)).collect();
+        assert_eq!(inner, ["docker0", "br-3f2a1b4c5d6e", "virbr0"]);
+    }
 }

@@ -18,7 +18,7 @@ use crate::event::StopReason;
 use crate::io::Input;
 use crate::member::Endpoint;
 use crate::runtime::address::advertise;
-use crate::runtime::address::host_name::FollowedName;
+use crate::runtime::address::host_name::{self, FollowedName};
 use crate::runtime::driver::Driver;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
@@ -214,17 +214,20 @@ impl Driver {
     fn endpoint_by_routes(&self) -> Option<Endpoint> {
         let current = self.engine.setup().endpoint.addr;
         let bound = self.transport.endpoint();
+        // A change forces a rejoin, so a member that has joined others keeps an address while it lasts.
+        let is_settled = self.engine.has_joined() && !self.is_alone();
         if let Some(name) = &self.own_name {
-            if !name.has_left(current.ip()) {
+            let has_left = name.has_left(current.ip());
+            if is_settled && !has_left {
                 return None;
             }
             // The name decides even while no seed resolves. But a list of the member's own may pin it.
             let seeds = self.route_targets().or_else(|| (!self.engine.makes_own_list()).then(Vec::new))?;
-            return name.endpoint(bound, &seeds).ok();
+            let best = name.endpoint(bound, &seeds).ok()?;
+            let should_move = has_left || host_name::is_better(best.addr, current, bound.addr.ip(), &seeds);
+            return should_move.then_some(best);
         }
         let seeds = self.route_targets()?;
-        // A change forces a rejoin, so a member that has joined others keeps an address while it lasts.
-        let is_settled = self.engine.has_joined() && !self.is_alone();
         let Some(network) = &self.network else {
             return advertise::choose_again(bound, current, &seeds, is_settled);
         };
