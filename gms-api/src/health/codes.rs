@@ -32,6 +32,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "member_unreachable",
     "memo_not_stored",
     "modes_differ",
+    "name_moved",
     "needs_bootstrap",
     "no_majority",
     "not_in_dns",

@@ -199,3 +199,24 @@ fn a_name_that_grows_stops_only_newcomers() {
     follow(&first.http, "shared_seed_name", "a name or address of its own", || drop(another));
     first.wait_answer("GET /v1/view", |view| view["warnings"] == json!([]) && view["state"] == "member");
 }
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn an_advertised_name_that_leaves_is_a_problem() {
+    let hosts = HostsFile::new(&[]);
+    // No other name may lead to loopback.
+    let point_at = |ip: &str| fs::write(hosts.0.path(), format!("{ip} localhost\n")).unwrap();
+    let port = free_addr().rsplit_once(':').unwrap().1.to_owned();
+    let addr = format!("127.0.0.2:{port}");
+    point_at("127.0.0.2");
+    let mut first = hosts.start("-rm", "true", &format!("--bind {addr} --join {addr} --advertise localhost"));
+    first.wait_lease();
+    // Without a peer, the member would follow the name.
+    let mut peer = Member::start_at("peer", &free_addr(), &[&addr], &[]);
+    peer.wait_lease();
+    point_at("127.0.0.3");
+    first.wait_log(&format!(
+        "--advertise localhost leads to 127.0.0.3, and no longer to this member at {addr}"
+    ));
+    follow(&first.http, "name_moved", "point that name back", || point_at("127.0.0.2"));
+}

@@ -6,7 +6,7 @@
 //! a run starts only after a majority of the voters has synced that record to disk.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::config::MEMBERS_MAX;
@@ -142,6 +142,17 @@ pub enum Warning {
         /// The cluster's seeds.
         voters: SeedList,
     },
+    /// The host name that this member advertises no longer leads to its address. The member follows the
+    /// name after a cut or a restart, and stays out if that leads to another host.
+    #[non_exhaustive]
+    NameMoved {
+        /// The host name.
+        name: String,
+        /// The member's address, which the name has left.
+        address: SocketAddr,
+        /// An address to which the name leads now.
+        leads_to: IpAddr,
+    },
 }
 
 impl Warning {
@@ -162,6 +173,9 @@ impl Warning {
             Self::DistantJoin { .. } => {
                 "restart it with the cluster's voters in --join; to change the voters, follow \
                  docs/guide/runbooks.md#change-the-voters"
+            }
+            Self::NameMoved { .. } => {
+                "point that name back at this member; or, if it is to use the new address, restart it"
             }
             Self::SharedSeedName(_) => SharedSeedName::ADVICE,
             Self::SharedSeat { .. } => {
@@ -221,6 +235,7 @@ impl fmt::Display for Warning {
                 write_other_seeds(f, *address, seeds, *is_working)
             }
             Self::DistantJoin { join, voters } => write_distant_join(f, join, voters),
+            Self::NameMoved { name, address, leads_to } => write_name_moved(f, name, *address, *leads_to),
             Self::SharedSeedName(shared) => shared.fmt(f),
             Self::SharedSeat { seed, others } => write_shared_seat(f, seed, others),
             Self::StuckHandover { role, owner, to, waited } => {
@@ -306,6 +321,15 @@ fn write_distant_join(f: &mut fmt::Formatter<'_>, join: &SeedList, voters: &Seed
         f,
         "--join makes this member a voter of {join}, but the cluster has {voters}, so a restart could run jobs twice"
     )
+}
+
+fn write_name_moved(
+    f: &mut fmt::Formatter<'_>,
+    name: &str,
+    address: SocketAddr,
+    leads_to: IpAddr,
+) -> fmt::Result {
+    write!(f, "--advertise {name} leads to {leads_to}, and no longer to this member at {address}")
 }
 
 fn write_expiry(

@@ -12,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::member::Endpoint;
 use crate::runtime::address::advertise::{self, Advertise, RouteOrder};
-use crate::runtime::address::interfaces::{bridge_ips, has_interface};
+use crate::runtime::address::interfaces::{bridge_ips, has_interface, is_interface_name};
 use crate::runtime::address::network::{Network, NetworkError};
 use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver, is_unanswered};
 use crate::seeds::{SeedError, SeedName};
@@ -194,13 +194,19 @@ impl FollowedName {
 
     /// Returns the interface of the same name, once it has an address.
     pub(in crate::runtime) fn interface(&self) -> Option<&Network> {
-        self.host.interface.as_ref().filter(|it| it.address(&[]).is_ok())
+        let network = self.host.interface.as_ref()?;
+        (is_interface_name(network.interface()?) && network.address(&[]).is_ok()).then_some(network)
     }
 
     /// Whether the name has stopped leading to `ip`. A failed lookup does not show that.
     pub(in crate::runtime) fn has_left(&self, ip: IpAddr) -> bool {
         let found = self.resolver.all_of(&self.host.name);
         !found.is_empty() && found.iter().all(|it| it.ip() != ip)
+    }
+
+    /// Returns one of the name's addresses, whether or not it suits. The order of DNS does not change it.
+    pub(in crate::runtime) fn lowest_address(&self) -> Option<SocketAddr> {
+        self.resolver.all_of(&self.host.name).into_iter().min()
     }
 
     /// Returns the endpoint to which the name leads now, or why it gives none.
@@ -211,6 +217,12 @@ impl FollowedName {
     ) -> Result<Endpoint, NetworkError> {
         let chosen = self.host.choose(&self.resolver.all_of(&self.host.name), bound.addr.ip(), seeds)?;
         Ok(advertise::choose(bound, Some(chosen), &[]))
+    }
+}
+
+impl fmt::Display for FollowedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.host.fmt(f)
     }
 }
 

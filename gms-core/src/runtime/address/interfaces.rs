@@ -56,6 +56,17 @@ pub(in crate::runtime) fn has_interface(_name: &str) -> bool {
     true
 }
 
+/// Whether the kernel knows that name. This is cheap even on a host with a thousand interfaces.
+#[cfg(unix)]
+pub(super) fn is_interface_name(name: &str) -> bool {
+    nix::net::if_::if_nametoindex(name).is_ok()
+}
+
+#[cfg(not(unix))]
+pub(super) fn is_interface_name(_name: &str) -> bool {
+    false
+}
+
 /// Returns the addresses of this host's bridges for containers and virtual machines. Every host with
 /// the same software has the same ones.
 pub(super) fn bridge_ips() -> Vec<IpAddr> {

@@ -18,6 +18,7 @@
 mod fallback;
 mod hint;
 mod moves;
+mod own_name;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -36,6 +37,7 @@ use crate::time::Timestamp;
 use super::Driver;
 use fallback::{Choice, Fallback};
 use hint::HintState;
+use own_name::NameWatch;
 
 /// The time between two checks of routes and names. DNS lifetimes are whole seconds, too.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,6 +70,7 @@ pub(super) struct Addresses {
     /// The test of whether the network admits packets from the current address.
     fallback: Fallback,
     hint: HintState,
+    name: NameWatch,
     /// The address from which the transport sends, if the host has the member's address.
     source: Option<IpAddr>,
     /// Whether the member was out of contact at the last check.
@@ -89,6 +92,7 @@ impl Addresses {
             choice: Choice::Listed,
             fallback: Fallback::default(),
             hint: HintState::default(),
+            name: NameWatch::default(),
             source: None,
             was_out: true,
             warning: String::new(),
@@ -121,6 +125,7 @@ impl Driver {
         self.refresh_own_name();
         self.addresses.is_checked = false;
         self.check_address(now);
+        self.watch_own_name(now);
         self.update_hint(now);
         self.use_last_addresses(now);
         self.watch_seat(now);

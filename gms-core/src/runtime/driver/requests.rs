@@ -69,6 +69,7 @@ impl Driver {
             Request::Warnings(reply) => {
                 let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
                 warnings.extend(self.engine.warnings(now));
+                warnings.extend(self.name_warning());
                 self.name_voters_in(&mut warnings);
                 reply.send(warnings);
             }

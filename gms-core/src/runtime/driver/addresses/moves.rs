@@ -7,7 +7,7 @@
 //!   network, while the right one was down. So it follows the routes too.
 //! - A member with peers moves only if it has lost its address.
 //!
-//! A host name in `--advertise` takes the place of the routes.
+//! A host name in `--advertise` takes the place of the routes. [`own_name`](super::own_name) watches it.
 //!
 //! A route to the seeds says where the peers are, but a default route is only a hint. So that moves a
 //! working member only from a guess, or back to its *home*, where its peers last knew it.
@@ -18,7 +18,7 @@ use crate::event::StopReason;
 use crate::io::Input;
 use crate::member::Endpoint;
 use crate::runtime::address::advertise;
-use crate::runtime::address::host_name::{self, FollowedName};
+use crate::runtime::address::host_name;
 use crate::runtime::driver::Driver;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
@@ -97,7 +97,7 @@ impl Driver {
     }
 
     /// Whether the member has a view in which no peer proves its address.
-    fn is_alone(&self) -> bool {
+    pub(super) fn is_alone(&self) -> bool {
         let Some(view) = self.engine.node().view() else { return false };
         // Members-only replicas of one host found a cluster together when that host is cut off.
         let own = self.me.endpoint.addr.ip();
@@ -110,38 +110,6 @@ impl Driver {
         // A change in DNS alone does not stop a member that works with its peers.
         let still_works = || self.is_in_contact() && advertise::is_local(current);
         name.has_left(current.ip()) && !still_works()
-    }
-
-    /// Follows an interface in place of the host name, once one of that name has an address. This is
-    /// final, so that a restart of a VPN does not bring a wildcard's address back.
-    //= docs/protocol.md#wr-23
-    pub(super) fn prefer_interface(&mut self) {
-        let Some(interface) = self.own_name.as_ref().and_then(FollowedName::interface) else { return };
-        let bound = self.transport.endpoint();
-        if advertise::on_network(bound, interface, &[]).is_err() {
-            let bound = bound.addr;
-            self.addresses.warn(format!(
-                "--advertise {interface} has no address in the IP family of {bound}: restart this member"
-            ));
-            return;
-        }
-        tracing::info!(target: "gms::address", "--advertise {interface} now means the interface of that name");
-        self.network = Some(interface.clone());
-        self.own_name = None;
-    }
-
-    /// Resolves the member's own name again, and warns if that has left it without an address to move to.
-    pub(super) fn refresh_own_name(&mut self) {
-        let current = self.engine.setup().endpoint.addr;
-        let is_in_contact = self.is_in_contact();
-        let Some(name) = &mut self.own_name else { return };
-        name.refresh(!is_in_contact);
-        if name.has_left(current.ip())
-            && let Err(error) = name.endpoint(self.transport.endpoint(), &[])
-        {
-            self.addresses
-                .warn(format!("this member keeps its address {current}, because --advertise {error}"));
-        }
     }
 
     /// Returns the address to switch to, if the time for that has come.
@@ -283,7 +251,8 @@ impl Driver {
         self.handle_input(now, Input::AddressChanged(endpoint));
         self.resolver.set_advertised(endpoint.addr);
         let Addresses { choice, home, entrance, .. } = self.addresses;
-        self.addresses = Addresses { choice, home, entrance, ..Addresses::new(now) };
+        let name = std::mem::take(&mut self.addresses.name);
+        self.addresses = Addresses { choice, home, entrance, name, ..Addresses::new(now) };
         if is_first_route {
             self.make_home();
         }
