@@ -9,8 +9,10 @@ each --advertise that it prints. That must lead to one healthy cluster with the 
 
 from __future__ import annotations
 
+import os
 import re
 import signal
+import sys
 import time
 from collections.abc import Callable
 from functools import partial
@@ -23,6 +25,10 @@ from replicas import DISK, main
 
 QUIC = "--cluster shop --transport quic --tls-ca ca.pem --tls-cert m.pem --tls-key m.key"
 ADVICE = r"restart (?:this member|the member at 10\.0\.0\.(\d):7790) with (--advertise 10\.0\.0\.(\d):7790)"
+# The netlink request of `conntrack --flush`, which spares that package.
+FORGET_TRANSLATIONS = """import socket, struct
+netfilter = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 12)
+netfilter.send(struct.pack("IHHIII", 20, 0x102, 1, 0, 0, 0))"""
 # Returns what the operator reads on a host.
 Reader = Callable[[Site, int], str]
 
@@ -116,6 +122,10 @@ def expect_voters(site: Site, *hosts: int) -> None:
 
 def address_of(site: Site, host: int) -> str:
     return str(site.members[host].get("config").get("addr"))
+
+
+def id_of(site: Site, host: int) -> str:
+    return str(next(it["id"] for it in site.members[host].get("view")["members"] if it["name"] == f"h{host}"))
 
 
 def omit_first_join() -> None:
@@ -299,6 +309,133 @@ def advertised_name(mode: str, transport: str, lab: Lab) -> None:
     site.expect_health()
 
 
+def point_name(site: Site, name: str, ip: str) -> None:
+    """Changes where a name leads on all hosts."""
+    for host in site.flags:
+        hosts = Path(f"hosts{host}")
+        others = [it for it in hosts.read_text().splitlines() if not it.endswith(f" {name}")]
+        # A member may read the file at any time, and its mount would not follow a rename.
+        with hosts.open("r+") as file:
+            file.write("\n".join([*others, f"{ip} {name}", ""]))
+            file.truncate()
+
+
+def late_interface(mode: str, transport: str, lab: Lab) -> None:
+    """The VPN starts after the members, and a wildcard in the search domain resolves its interface's name."""
+    site = make_site(lab, mode, transport)
+    point_name(site, "wg0", "203.0.113.9")
+    for host in HOSTS:
+        lab.prepare(host, "ip address flush dev eth0; ip link set eth0 down")
+        site.flags[host] = "--advertise wg0"
+    site.start(*HOSTS)
+    until("the wildcard", lambda: all(address_of(site, it) == "203.0.113.9:7790" for it in HOSTS))
+    for host in HOSTS:
+        lab.prepare(host, f"ip link set eth0 name wg0 up; ip address add 10.0.0.{host}/24 dev wg0")
+    site.expect_health()
+    lab.prepare(3, "ip address flush dev wg0; ip link set wg0 down name gone")
+    lab.holds("that h3 waits for its VPN", lambda: address_of(site, 3) == "10.0.0.3:7790", 3 * T)
+    lab.prepare(3, "ip link set gone name wg0 up; ip address add 10.0.0.3/24 dev wg0")
+    site.expect_health()
+
+
+def own_name_with_docker(join: str, is_late: bool, transport: str, lab: Lab) -> None:
+    """Like nss-myhostname, each host resolves its own name to all its addresses. Docker's is lowest."""
+    site = make_site(lab, "members" if join.startswith("any:") else "seeds", transport)
+    os.environ["RESOLV_MULTI"] = "on"
+    lab.join = join
+    for host in HOSTS:
+        lab.prepare(host, "ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+        lines = [f"192.168.1.{it} n{it}\n" for it in HOSTS if it != host] + [f"172.17.0.1 n{host}\n"]
+        Path(f"hosts{host}").write_text("".join(lines))
+        site.flags[host] = f"--advertise n{host}"
+    if is_late:
+        site.start(*HOSTS)
+        until("Docker's address", lambda: all(address_of(site, it) == "172.17.0.1:7790" for it in HOSTS))
+    for host in HOSTS:
+        lab.prepare(host, f"ip address add 192.168.1.{host}/24 dev eth0")
+        sh(f"echo 192.168.1.{host} n{host} >>hosts{host}")
+    if not is_late:
+        site.start(*HOSTS)
+    site.expect_health()
+    assert [address_of(site, it) for it in HOSTS] == [f"192.168.1.{it}:7790" for it in HOSTS]
+
+
+def own_name_with_uplink(transport: str, lab: Lab) -> None:
+    """The only voter's name also has the address on its default route, which no other host reaches."""
+    site = make_site(lab, "seeds", transport)
+    os.environ["RESOLV_MULTI"] = "on"
+    add_uplink(lab, 1, "10.0.2.15")
+    sh("echo 10.0.2.15 n1 >>hosts1")
+    lab.join, site.flags[1] = "n1", "--advertise n1"
+    site.found()
+
+
+def found_with_name(lab: Lab, mode: str, transport: str, is_behind_nat: bool) -> Site:
+    """Starts a cluster whose fourth host advertises the name `home`."""
+    site = make_site(lab, mode, transport)
+    site.install(4)
+    point_name(site, "home", "10.0.0.4")
+    site.flags[4] = "--advertise home"
+    if is_behind_nat:
+        put_behind_nat(4, has_hairpin=False)
+    site.found().start(4)
+    site.expect_health()
+    return site
+
+
+def outer_address_changes(is_name_first: bool, transport: str, lab: Lab) -> None:
+    """A NAT gets another outer address, and the name follows. QUIC's links outlive the old one."""
+    site = found_with_name(lab, "seeds", transport, is_behind_nat=True)
+    if is_name_first:
+        point_name(site, "home", "10.0.0.14")
+        site.expect({4: "^degraded: .*--advertise home leads to 10.0.0.14"})
+    sh(f"""nsenter --net=netns/nat4 nft -f - <<<'flush table ip nat
+            add rule ip nat in iif eth0 ip daddr 10.0.0.14 dnat to 172.16.4.2
+            add rule ip nat out ip saddr 172.16.4.2 snat to 10.0.0.14'
+        ip -n nat4 address flush dev eth0; ip -n nat4 address add 10.0.0.14/24 dev eth0
+        nsenter --net=netns/nat4 {sys.executable} -c '{FORGET_TRANSLATIONS}'""")
+    point_name(site, "home", "10.0.0.14")
+    until("h4 to follow its name", lambda: address_of(site, 4) == "10.0.0.14:7790")
+    site.expect_health()
+
+
+def name_moves_away(mode: str, is_behind_nat: bool, transport: str, lab: Lab) -> None:
+    """The name leads to another host. Its member works on, and status says so until the name is back."""
+    site = found_with_name(lab, mode, transport, is_behind_nat)
+    lab.prepare(5)
+    first_id = id_of(site, 4)
+    point_name(site, "home", "10.0.0.5")
+    moved = "--advertise home leads to 10.0.0.5.*10.0.0.4:7790.*→ point that name back"
+    site.expect(dict.fromkeys((1, 4), f"^degraded: .*{moved}"))
+    site.watch(dict.fromkeys((1, 4), moved), 3 * T)
+    assert id_of(site, 4) == first_id, "a member that works has rejoined"
+    assert Path("h4.log").read_text().count("home leads to 10.0.0.5") == 1
+    # The name's new address may be that of a NAT, so the member tries it once it has lost contact.
+    lab.cut(site.members[4])
+    until("h4 to follow its name", lambda: address_of(site, 4) == "10.0.0.5:7790")
+    lab.heal()
+    site.watch({4: moved}, 3 * T)
+    point_name(site, "home", "10.0.0.4")
+    site.expect_health()
+
+
+def name_stays_on_host(transport: str, lab: Lab) -> None:
+    """Neither a failed lookup nor another address of the same host is a reason for alarm."""
+    site = found_with_name(lab, "seeds", transport, is_behind_nat=False)
+    log = Path("h4.log")
+
+    def is_healthy() -> bool:
+        return site.status(4).startswith("healthy")
+
+    Path("hosts4").write_text("")
+    site.lab.prepare(4, "ip address add 10.0.0.14/24 dev eth0")
+    until("a failed lookup", lambda: "seed_unresolved" in log.read_text())
+    lab.holds("health without DNS", is_healthy, 4 * T)
+    point_name(site, "home", "10.0.0.14")
+    until("the new answer", lambda: "home leads to 10.0.0.14" in log.read_text())
+    lab.holds("health", is_healthy, 3 * T)
+
+
 def useless_names(lab: Lab) -> None:
     """A name that other hosts can't use stops the start, and the error says why."""
     site = Site(lab, "seeds")
@@ -311,6 +448,12 @@ def useless_names(lab: Lab) -> None:
     }.items():
         code, text = site.run(1, f"env RESOLV_MULTI=on GMS_ADVERTISE={name} gms run --key /run/gms.key")
         assert code == 1 and re.search(mistake, text), text
+    lab.prepare(
+        1, "nft 'table ip wall { chain in { type filter hook input priority 0; udp sport 53 drop; }; }'"
+    )
+    for name in "n1.example.org", "eth7":
+        code, text = site.run(1, f"env RES_OPTIONS=timeout:1 gms run --advertise {name} --key /run/gms.key")
+        assert code == 1 and "DNS does not answer" in text and "add it to DNS" not in text, text
 
 
 READERS = {"status": read_status, "log": read_log, "doctor": read_doctor}
@@ -346,6 +489,19 @@ ROWS: dict[str, Callable[[str, Lab], None]] = {
         for spelling, join in NEIGHBOURS.items()
     },
     **{f"advertised_name_{mode}": partial(advertised_name, mode) for mode in MODES},
+    **{f"late_interface_{mode}": partial(late_interface, mode) for mode in MODES},
+    **{
+        f"own_name_with_docker_{name}_{start}": partial(own_name_with_docker, join, start == "late")
+        for name, join in {"three": "n1,n2,n3", "one": "n1", "members": "any:n1,n2,n3"}.items()
+        for start in ("early", "late")
+    },
+    "own_name_with_uplink": own_name_with_uplink,
+    "outer_address_changes": partial(outer_address_changes, False),
+    "outer_address_follows_name": partial(outer_address_changes, True),
+    "name_moves_away": partial(name_moves_away, "seeds", False),
+    "name_moves_away_members": partial(name_moves_away, "members", False),
+    "name_moves_away_behind_nat": partial(name_moves_away, "seeds", True),
+    "name_stays_on_host": name_stays_on_host,
 }
 CASES: dict[str, Callable[[Lab], None]] = {
     **{f"{name}_{it}": partial(row, it) for name, row in ROWS.items() for it in ("udp", "quic")},
