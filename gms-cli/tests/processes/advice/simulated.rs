@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use gms_api::{Grade, Health, Outage};
+use gms_core::event::State;
 use gms_core::roles::Progress;
 use gms_sim::network::{Host, StreamMode};
 use gms_sim::scenario::{JobCommand, JobLine, Via};
@@ -224,6 +225,9 @@ fn members_come_and_go() {
     let mut site = Simulation::new(Vec::new());
     site.asked = 3;
     site.apply([Fault::Expel { host: 3, by: 0 }]);
+    // A survey that starts before the removal may wait for its answers until the member is back.
+    let is_excluded = |world: &World| world.processes().iter().any(|it| it.node().state() == State::Excluded);
+    assert!(site.world.run_until(site.world.now() + T, is_excluded));
     site.follow("excluded", "wait", |_| ());
     site.apply([Fault::Leave { host: 3 }]);
     site.follow("leaving", "on another host", |site| site.asked = 0);
