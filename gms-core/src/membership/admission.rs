@@ -33,7 +33,7 @@ use crate::member::{Member, MemberId, ShortId, canonical};
 use crate::message::{ClusterInfo, FrameBody, JoinRefusal, RequestId};
 use crate::seeds::SeedList;
 use crate::time::Timestamp;
-use crate::view::Crashed;
+use crate::view::{Crashed, reach};
 
 use candidate::{QueueAction, QueuedJoiner};
 
@@ -50,6 +50,8 @@ const UNVERIFIED_MAX: usize = 32;
 const BURST: usize = 16;
 /// The batching delay grows by T/20 per this many members.
 const MEMBERS_PER_DELAY_STEP: usize = 64;
+/// In a small cluster, the first batching delay of a series is T/20 divided by this.
+const FIRST_DELAY_DIVISOR: u32 = 16;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
 /// How many reported rejections are remembered, to suppress duplicate events.
@@ -114,6 +116,8 @@ pub(crate) struct Admission {
     reported: VecDeque<(MemberId, JoinRefusal)>,
     /// The end of the current batching delay for non-voting joiners.
     batch_until: Option<Timestamp>,
+    /// When a view last admitted joiners of this queue, and the batching delay that followed.
+    last_batch: Option<(Timestamp, Duration)>,
     /// The size at which the cluster takes only seeds.
     pub(crate) members_max: usize,
 }
@@ -127,6 +131,7 @@ impl Admission {
             waiting: Vec::new(),
             reported: VecDeque::new(),
             batch_until: None,
+            last_batch: None,
             members_max: usize::MAX,
         }
     }
@@ -254,11 +259,15 @@ impl Admission {
         out: &mut Outbox,
     ) {
         self.waiting.retain(|w| !facts.view.contains(&w.joiner));
+        if self.queue.iter().any(|candidate| facts.view.contains(&candidate.member.id)) {
+            // More joiners may follow, so batch them.
+            let delay = self.batch_delay(facts);
+            self.batch_until = Some(facts.now + delay);
+            self.last_batch = Some((facts.now, delay));
+        }
         for mut candidate in std::mem::take(&mut self.queue) {
             let (reply, recipient) = (candidate.reply, candidate.member.id.short());
             if facts.view.contains(&candidate.member.id) {
-                // More joiners may follow, so batch them.
-                self.batch_until = Some(facts.now + batch_delay(facts));
                 candidate.stop(out);
             } else if let Some(info) = redirect {
                 candidate.stop(out);
@@ -277,6 +286,23 @@ impl Admission {
     /// Whether no joiner is ready for a view.
     pub(crate) fn is_idle(&self, facts: &Facts) -> bool {
         self.ready(facts).next().is_none()
+    }
+
+    /// Returns the batching delay between two views. It grows with the cluster, as a view's cost does.
+    //= docs/protocol.md#st-11
+    fn batch_delay(&self, facts: &Facts) -> Duration {
+        let timing = facts.timing();
+        let steps = facts.view.len().div_ceil(MEMBERS_PER_DELAY_STEP).min(4);
+        let full = timing.request_interval() * u32::try_from(steps).expect("at most 4");
+        if !reach::is_small(&facts.view) {
+            return full;
+        }
+        // A few joiners should not wait as long as a crowd. But a crowd may begin as a few, so the delay
+        // doubles while they keep coming.
+        match self.last_batch {
+            Some((at, delay)) if facts.now.since(at) < timing.member_timeout / 4 => full.min(delay * 2),
+            _ => full / FIRST_DELAY_DIVISOR,
+        }
     }
 
     fn ready(&self, facts: &Facts) -> impl Iterator<Item = &QueuedJoiner> {
@@ -369,13 +395,6 @@ impl Admission {
             self.waiting.push(WaitingJoiner { joiner, since: facts.now, last: facts.now });
         }
     }
-}
-
-/// Returns the batching delay between two views. It grows with the cluster, as a view's cost does.
-//= docs/protocol.md#st-11
-fn batch_delay(facts: &Facts) -> Duration {
-    let steps = facts.view.len().div_ceil(MEMBERS_PER_DELAY_STEP).min(4);
-    facts.timing().request_interval() * u32::try_from(steps).expect("at most 4")
 }
 
 fn reject(reply: ReplyHandle, recipient: ShortId, reason: JoinRefusal, out: &mut Outbox) {

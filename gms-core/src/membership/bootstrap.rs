@@ -55,6 +55,8 @@ pub(super) struct Bootstrap {
     due: Option<Timestamp>,
     /// When to repeat the join requests.
     next_request_at: Timestamp,
+    /// The seats that have got a join request in this round.
+    asked_seats: Vec<usize>,
     /// Set if the last attempt left a seed out because its wire (protocol) version is too old.
     pub(super) outdated: Option<JoinRefusal>,
 }
@@ -145,11 +147,21 @@ impl Bootstrap {
 
     /// Sends join requests to the other free seeds, so that any of them can include this process.
     fn send_joins(&mut self, now: Timestamp, joiner: &Joiner, free: &[Occupant<'_>], out: &mut Outbox) {
-        if now < self.next_request_at {
-            return;
+        // Each request makes its recipient run this too. Without rounds, two seeds would never stop.
+        let is_new_round = now >= self.next_request_at;
+        if is_new_round {
+            self.next_request_at = now + joiner.timing.request_interval();
+            self.asked_seats.clear();
         }
-        self.next_request_at = now + joiner.timing.request_interval();
+        let founder_seat = free.iter().map(|o| o.seat).chain(joiner.seeds.own_seat()).min();
         for occupant in free {
+            // The founder waits for us, so it needs no new round. Another seed could use an early request
+            // only to found a second cluster.
+            let is_due = is_new_round || Some(occupant.seat) == founder_seat;
+            if !is_due || self.asked_seats.contains(&occupant.seat) {
+                continue;
+            }
+            self.asked_seats.push(occupant.seat);
             if let Some(to) = joiner.seeds.address(occupant.seat) {
                 joiner.send_join(to, occupant.info.sender, joiner.seeds.list().clone(), out);
             }

@@ -47,7 +47,7 @@ fn a_kill_is_prompt_after_the_start() {
 fn polled_peers_return_with_the_uplink() {
     let balancers = [20, 21];
     for outage in (4_200..7_200).step_by(600 * stride()) {
-        let mut world = begin(Scenario { member_timeout: T, ..plain(1, 34, 3) });
+        let mut world = begin(Scenario { member_timeout: T, ..plain(2, 34, 3) });
         balancers.iter().for_each(|host| world.follow_list_on(*host));
         world.pass(seconds(1));
         // They still reach the voters, so nobody is removed.

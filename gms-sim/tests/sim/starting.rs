@@ -94,6 +94,16 @@ fn twelve_that_start_together_have_one_founder() {
 }
 
 #[test]
+//= docs/protocol.md#st-5
+fn seeds_that_start_together_wait_for_no_second_round_of_joins() {
+    for seed in 0..short_or_full(10, 200) {
+        let mut world = empty(Scenario { seed, members: 3, seeds: 3, ..Scenario::default() });
+        world.each(0..3, |host| Fault::Start { host });
+        world.wait(T / 50, |world| world.is_in_one_view(3));
+    }
+}
+
+#[test]
 fn two_of_three_seeds_found_without_the_third() {
     each_startup(12, 3, |seed, startup| {
         startup.start((0..12).filter(|host| *host as u64 != seed % 3), 0..50);

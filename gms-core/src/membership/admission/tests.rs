@@ -536,13 +536,28 @@ fn a_full_cluster_takes_only_seeds() {
 //= docs/protocol.md#st-11
 #[test]
 fn joiners_gather_longer_in_a_large_cluster() {
-    for (others, gathering) in [(0, 50), (100, 100), (2000, 200)] {
+    for (others, gathering) in [(28, 50), (100, 100), (2000, 200)] {
         let mut world = World::new(view_with(4, 3, timing()));
         world.proved(0, &member(7), ProbeOutcome::Ok);
         world.install(0, &(0..others).map(one_of_many).chain([member(7)]).collect::<Vec<_>>(), &[]);
         world.proved(0, &member(8), ProbeOutcome::Ok);
         assert!(world.with(gathering - 1, |admission, facts, _| admission.is_idle(facts)));
         assert_eq!(world.joiners(gathering), [id(8)]);
+    }
+}
+
+//= docs/protocol.md#st-11
+#[test]
+fn a_small_cluster_waits_longer_while_joiners_keep_coming() {
+    let mut world = World::new(view_with(4, 3, timing()));
+    world.proved(0, &member(7), ProbeOutcome::Ok);
+    // When a view admits the last joiner, and how long the next one then gathers, rounded up.
+    let series = [(0, 4), (10, 7), (20, 13), (40, 25), (70, 50), (120, 50), (370, 4)];
+    for (n, (now, gathering)) in (7..).zip(series) {
+        world.install(now, &[member(n)], &[]);
+        world.proved(now, &member(n + 1), ProbeOutcome::Ok);
+        assert_eq!(world.joiners(now + gathering - 1), [], "at {now}");
+        assert_eq!(world.joiners(now + gathering), [id(n + 1)], "at {now}");
     }
 }
 

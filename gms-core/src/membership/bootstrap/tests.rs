@@ -133,6 +133,30 @@ fn companions_are_asked_every_twentieth_of_t() {
 
 #[test]
 //= docs/protocol.md#st-5
+fn only_a_founder_that_answers_late_is_asked_at_once() {
+    let mut test = Fixture::new(1);
+    test.answers(1_000, 2, stranger(2));
+    test.advance(1_000);
+    assert_eq!(asked(&mut test.out), [addr(2)]);
+    test.answers(1_001, 0, stranger(0));
+    test.advance(1_001);
+    assert_eq!(asked(&mut test.out), [addr(0)]);
+    test.answers(1_002, 0, stranger(10));
+    test.advance(1_002);
+    assert_eq!(asked(&mut test.out), [], "a seat gets one request in each round");
+    test.advance(1_050);
+    assert_eq!(asked(&mut test.out), [addr(0), addr(2)]);
+
+    let mut test = Fixture::new(2);
+    test.answers(1_000, 0, stranger(0));
+    test.advance(1_000);
+    test.answers(1_001, 1, stranger(1));
+    test.advance(1_001);
+    assert_eq!(asked(&mut test.out), [addr(0)]);
+}
+
+#[test]
+//= docs/protocol.md#st-5
 #[ignore = "slow, so .ci/run runs it"]
 fn the_other_seats_wait_before_they_found() {
     let mut waits: Vec<u64> = (0..50)

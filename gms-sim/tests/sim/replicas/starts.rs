@@ -78,6 +78,16 @@ fn replicas_that_all_answer_skip_the_wait() {
     }
 }
 
+//= docs/protocol.md#st-11
+#[test]
+fn a_few_replicas_do_not_gather_like_a_crowd() {
+    for seed in seeds() {
+        let mut site = Site::started(seed, 10, &Vec::from_iter(0..10), 2_000);
+        assert!(site.run(T, |world| world.up().any(|it| it.view().is_some())));
+        site.forms_one_cluster(10, T / 25);
+    }
+}
+
 //= docs/protocol.md#rp-30
 #[test]
 fn a_lone_or_silent_address_keeps_the_wait() {
