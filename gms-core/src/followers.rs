@@ -8,7 +8,7 @@
 //! 2. Who is *quiet*? The listed members that we don't hear, unless the fault is ours ([`quiet`]).
 //!    Probes find out what has become of them ([`doubts`]). A *gray* member, whose link is too poor for
 //!    requests, counts as quiet too.
-//! 3. Who *serves*? Those that are not quiet, drained or failing, with a fallback ([`serving`]).
+//! 3. Who *serves*? Those that are not quiet, drained, leaving or failing, with a fallback ([`serving`]).
 //!
 //! The node answers the first two, because they need the network, and publishes the result as [`Shown`].
 //! Its driver feeds that to a [`MemberList`](list::MemberList), from which readers get the third.
@@ -21,7 +21,7 @@ mod quiet;
 pub(crate) mod roster;
 pub(crate) mod serving;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::facts::Facts;
@@ -43,6 +43,8 @@ pub(crate) struct Hearing<'a> {
     pub(crate) overdue: Vec<MemberId>,
     /// The late peers that are past their first attempt. Packet loss often explains that.
     pub(crate) late: Vec<MemberId>,
+    /// The peers that say that they leave, and when they last did.
+    pub(crate) leavers: &'a BTreeMap<MemberId, Timestamp>,
     /// Since when no other host has been heard.
     pub(crate) deaf_since: Option<Timestamp>,
     pub(crate) is_followed: bool,
@@ -69,6 +71,8 @@ pub struct Shown {
     pub quiet: Vec<MemberId>,
     /// The quiet members whose link is too poor for requests.
     pub gray: Vec<Gray>,
+    /// The members that say that they leave, sorted. No view needs to show that yet.
+    pub leaving: Vec<MemberId>,
     /// The members with a warning, if this member heard nobody when the list last changed. If one of them
     /// is not quiet, that is no sign of life.
     pub distrusted: Vec<MemberId>,

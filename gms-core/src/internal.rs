@@ -162,6 +162,12 @@ pub fn choose_serving(
     gms.choose_serving(view, tags, listed)
 }
 
+/// Returns a stream that reports whatever may change a serving list.
+#[cfg(feature = "runtime")]
+pub fn watch_services(gms: &crate::Gms) -> crate::MemberStream {
+    gms.watch_members().keep_last().with_quiet().with_leavers()
+}
+
 /// Whether a member has flapped, and so takes no role from a steady owner yet.
 pub fn is_damped(member: &Member) -> bool {
     member.is_damped()

@@ -159,7 +159,7 @@ impl Control for Gms {
     }
 
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
-        Some(Self::watch_members(self).keep_last().with_quiet())
+        Some(gms_core::internal::watch_services(self))
     }
 
     fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {

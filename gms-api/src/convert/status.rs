@@ -287,12 +287,16 @@ pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
     }
 }
 
-/// Fills in which `members` are quiet for followers, and which of them for a bad link.
+/// Fills in which `members` are quiet for followers, which of them for a bad link, and which are leaving.
 pub fn mark_shown(members: &mut [Member], shown: &Shown) {
     mark_quiet(members, &shown.quiet);
     let gray: Vec<String> = shown.gray.iter().map(|it| it.id.to_string()).collect();
+    let leaving: Vec<String> = shown.leaving.iter().map(ToString::to_string).collect();
     for member in members {
         member.bad_link = gray.contains(&member.id).then_some(true);
+        if leaving.contains(&member.id) && !member.drains {
+            member.service = Some(crate::Service::Leaving);
+        }
     }
 }
 

@@ -145,10 +145,12 @@ impl MemberList {
     pub(crate) fn note_services(&mut self, now: Timestamp, view: Arc<View>) {
         let mut ledger = self.ledger.take().unwrap_or_else(|| Ledger::new(now, Arc::clone(&view)));
         let quiet = self.quiet_in(&view, &ledger.quiet);
-        if !Arc::ptr_eq(&view, &ledger.view) || quiet != ledger.quiet || self.shown.gray != ledger.gray {
+        let is_same_advice =
+            quiet == ledger.quiet && self.shown.gray == ledger.gray && self.shown.leaving == ledger.leaving;
+        if !Arc::ptr_eq(&view, &ledger.view) || !is_same_advice {
             self.edition = Arc::default();
         }
-        ledger.observe(now, view, quiet);
+        ledger.observe(now, view, quiet, self.shown.leaving.clone());
         ledger.gray.clone_from(&self.shown.gray);
         self.ledger = Some(ledger);
     }

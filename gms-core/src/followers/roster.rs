@@ -56,6 +56,8 @@ pub(crate) struct Roster {
     /// The last view. With jobs, it is that of a cluster in which this process has had a lease.
     view: Option<Arc<View>>,
     held: Vec<Held>,
+    /// The members at whose address another incarnation has answered.
+    restarted: BTreeSet<MemberId>,
     /// Until when former members may follow into this members-only cluster.
     settles_at: Timestamp,
     /// Until when a removal may be the result of this member's own outage.
@@ -92,12 +94,14 @@ impl Roster {
 
         let distrusts_lists = facts.now < self.distrust.lists_until;
         self.doubts.probe(facts, hearing, distrusts_lists, list.as_ref().unwrap_or(&facts.view), out);
+        let listed = list.as_ref().unwrap_or(&facts.view);
+        self.restarted.retain(|id| listed.contains(id));
         self.show(facts, hearing, list);
     }
 
     /// Handles the outcome of any probe, and ignores those of other rules.
     pub(crate) fn handle_probe_done(&mut self, facts: &Facts, probe: ProbeId, outcome: ProbeOutcome) {
-        self.doubts.handle_probe_done(facts, probe, outcome);
+        self.restarted.extend(self.doubts.handle_probe_done(facts, probe, outcome));
     }
 
     fn update_doubts(&mut self, facts: &Facts, hearing: &Hearing<'_>) {
@@ -142,14 +146,19 @@ impl Roster {
         let is_filling = facts.now < self.fills_until;
         let is_same_quiet = quiet == self.shown.quiet && gray == self.shown.gray;
         let is_same_start = partial == self.shown.partial && is_filling == self.shown.is_filling;
-        if is_same_list && is_same_quiet && is_same_start {
+        // Without a majority, no view replaces a leaver whose process is back.
+        //= docs/protocol.md#fd-44
+        let leaving = hearing.leavers.keys().filter(|id| !self.restarted.contains(id));
+        let is_same_leaving = leaving.clone().eq(&self.shown.leaving);
+        if is_same_list && is_same_quiet && is_same_start && is_same_leaving {
             return;
         }
+        let leaving = leaving.copied().collect();
         let mut distrusted = Vec::new();
         if hearing.deaf_since.is_some() {
             distrusted.extend(hearing.warned);
         }
-        self.shown = Arc::new(Shown { list, quiet, gray, distrusted, partial, is_filling });
+        self.shown = Arc::new(Shown { list, quiet, gray, leaving, distrusted, partial, is_filling });
     }
 
     /// Calls the list partial from a process's first view, until it `reaches_most` replicas.
@@ -350,11 +359,14 @@ pub(crate) fn left_as_planned(member: &Member, changes: &[&ViewChange]) -> bool 
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::testing::*;
 
     fn hears_all() -> Hearing<'static> {
         static NONE: BTreeSet<MemberId> = BTreeSet::new();
+        static NO_LEAVERS: BTreeMap<MemberId, Timestamp> = BTreeMap::new();
         let (overdue, late) = (Vec::new(), Vec::new());
         Hearing {
             warned: &NONE,
@@ -363,6 +375,7 @@ mod tests {
             unproven: Vec::new(),
             overdue,
             late,
+            leavers: &NO_LEAVERS,
             deaf_since: None,
             is_followed: true,
         }

@@ -2,9 +2,9 @@
 //!
 //! A *pool* is the members with certain tags. One of them *serves* unless an order or advice stands
 //! against it. The orders are a drain and a shutdown, and they always hold. The advice is the early
-//! warning and the health check. It can be wrong about all members at once: the asking host may have
-//! lost its network, or the checks may share a database. So if advice leaves nobody, those that served
-//! *recently* stay in. That counts back from the pool's last serving moment, so it never runs out.
+//! warning, the health check, and a leave that no view shows yet. It can be wrong about all members at once: the
+//! asking host may have lost its network, or the checks may share a database. So if advice leaves nobody, those
+//! that served *recently* stay in. That counts back from the pool's last serving moment, so it never runs out.
 //! A *gray* member still answers some requests. So if gray members outnumber the serving ones, they stay in too.
 //!
 //! The hard case is a restart of all members while their services keep running. For a moment the pool
@@ -118,6 +118,13 @@ impl Service {
         }
     }
 
+    /// Like [`Self::of`], but also given the sorted members that say that they are `leaving`.
+    //= docs/protocol.md#fd-44
+    fn as_heard(member: &Member, quiet: &[MemberId], leaving: &[MemberId]) -> Self {
+        let says_so = leaving.binary_search(&member.id).is_ok();
+        if says_so && !member.drains { Self::Leaving } else { Self::of(member, quiet) }
+    }
+
     pub(crate) const fn is_advice(self) -> bool {
         matches!(self, Self::Quiet | Self::Unchecked | Self::Failing)
     }
@@ -154,6 +161,8 @@ pub(crate) struct Ledger {
     pub(crate) view: Arc<View>,
     pub(crate) quiet: Vec<MemberId>,
     pub(crate) gray: Vec<Gray>,
+    /// The members that say that they leave, sorted.
+    pub(crate) leaving: Vec<MemberId>,
     since: Timestamp,
     /// The latest change comes first.
     former: Arc<VecDeque<Former>>,
@@ -174,17 +183,36 @@ pub struct Choice {
 
 impl Ledger {
     pub(crate) fn new(now: Timestamp, view: Arc<View>) -> Self {
-        Self { view, quiet: Vec::new(), gray: Vec::new(), since: now, former: Arc::default() }
+        Self {
+            view,
+            quiet: Vec::new(),
+            gray: Vec::new(),
+            leaving: Vec::new(),
+            since: now,
+            former: Arc::default(),
+        }
     }
 
-    /// Moves on to a view and its quiet members. Each lock makes a view, so this reads only what differs.
-    pub(crate) fn observe(&mut self, now: Timestamp, view: Arc<View>, quiet: Vec<MemberId>) {
+    fn service(&self, member: &Member) -> Service {
+        Service::as_heard(member, &self.quiet, &self.leaving)
+    }
+
+    /// Moves on to a view, its quiet members and leavers. Each lock makes a view, so this reads only what differs.
+    pub(crate) fn observe(
+        &mut self,
+        now: Timestamp,
+        view: Arc<View>,
+        quiet: Vec<MemberId>,
+        leaving: Vec<MemberId>,
+    ) {
         let old = std::mem::replace(&mut self.view, view);
         let was_quiet = std::mem::replace(&mut self.quiet, quiet);
+        let was_leaving = std::mem::replace(&mut self.leaving, leaving);
+        let new_leavers = self.leaving.iter().filter(|id| was_leaving.binary_search(id).is_err());
         let changed = old.records_apart_from(&self.view).map(|member| &member.id);
-        for before in changed.chain(&self.quiet).filter_map(|id| old.record(id)) {
-            let was = Service::of(before, &was_quiet);
-            let is = self.view.member(&before.id).map(|member| Service::of(member, &self.quiet));
+        for before in changed.chain(&self.quiet).chain(new_leavers).filter_map(|id| old.record(id)) {
+            let was = Service::as_heard(before, &was_quiet, &was_leaving);
+            let is = self.view.member(&before.id).map(|member| self.service(member));
             if is == Some(was) {
                 continue;
             }
@@ -211,7 +239,7 @@ impl Ledger {
     pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {
         let key = service_key(joiner);
         match self.view.by_name(&joiner.name) {
-            Some(held) if held.id != joiner.id => Service::of(held, &self.quiet) == Service::Serving,
+            Some(held) if held.id != joiner.id => self.service(held) == Service::Serving,
             _ => self.former.iter().any(|it| it.key == key && it.is_relieved),
         }
     }
@@ -227,7 +255,7 @@ impl Ledger {
         silent: &[MemberId],
     ) -> Choice {
         let is_in_pool = |member: &Member| tags.iter().all(|(key, value)| member.tag(key) == Some(value));
-        let state = |member: &Member| Service::of(member, &self.quiet);
+        let state = |member: &Member| self.service(member);
         let pool = self.view.members().iter().map(|row| &row.member).filter(|it| is_in_pool(it));
         let silent: BTreeSet<_> = silent.iter().copied().collect();
         let former: Vec<_> = self.former.iter().filter(|it| is_in_pool(&it.record)).collect();
@@ -241,7 +269,12 @@ impl Ledger {
         let last = former.iter().map(|it| it.served_until).max().unwrap_or(now);
         let recent = former.iter().filter(|it| last.since(it.served_until) <= RECENT);
         let keys: BTreeSet<_> = recent.clone().map(|it| it.key).chain(listed.iter().copied()).collect();
-        let kept = pool.clone().filter(|it| state(it).is_advice() && keys.contains(&service_key(it)));
+        // Only a record has orders. If all restart without a view, their services probably still run.
+        let has_no_order = |it: &Member| {
+            let recorded = Service::of(it, &[]);
+            recorded == Service::Serving || recorded.is_advice()
+        };
+        let kept = pool.clone().filter(|it| has_no_order(it) && keys.contains(&service_key(it)));
         choice.members.extend(kept.cloned());
         if !choice.members.is_empty() {
             let states: BTreeSet<&str> = choice.members.iter().map(|it| state(it).into()).collect();
@@ -268,10 +301,11 @@ impl Ledger {
 
     /// Adds the members of `pool` that serve, and the gray ones if those are more.
     fn add_serving<'a>(&self, pool: impl Iterator<Item = &'a Arc<Member>> + Clone, choice: &mut Choice) {
-        let serves = |it: &Member| Service::of(it, &self.quiet) == Service::Serving;
+        let serves = |it: &Member| self.service(it) == Service::Serving;
         // A gray member counts only if nothing else stands against it.
         let as_gray = |it: &Member| {
-            self.gray.iter().find(|gray| gray.id == it.id && Service::of(it, &[]) == Service::Serving)
+            let would_serve = || Service::as_heard(it, &[], &self.leaving) == Service::Serving;
+            self.gray.iter().find(|gray| gray.id == it.id && would_serve())
         };
         let serving = pool.clone().filter(|it| serves(it)).count();
         let is_kept = keeps_gray(pool.clone().filter_map(|it| as_gray(it)).count(), serving);
@@ -299,7 +333,7 @@ impl Ledger {
         let unknown = listed.iter().filter(|key| !known.contains(key)).count();
         let is_drained =
             |it: &Member| Service::of(it, &[]) == Service::Draining && listed.contains(&service_key(it));
-        let is_backend = |it: &Arc<Member>| it.id != *me && Service::of(it, &self.quiet) == Service::Serving;
+        let is_backend = |it: &Arc<Member>| it.id != *me && self.service(it) == Service::Serving;
         let may_be_cut_off = unknown * 2 >= listed.len() && !choice.members.iter().any(is_backend);
         if unknown > 0 && (is_filling || may_be_cut_off) && !self.view.records().any(is_drained) {
             *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };

@@ -9,12 +9,13 @@
 //!
 //! The voters can't see a broken link between two other members. So a member whose list a program
 //! follows also [`polls`] its peers, and tests the links that lose packets ([`gray`]). This module weighs
-//! the evidence, and reports the result.
+//! the evidence, and reports the result. It also notes the peers that say that they leave ([`leavers`]).
 //!
 //! That is advice for the application. No lease, vote or removal depends on it.
 
 mod gray;
 mod lateness;
+mod leavers;
 mod lists;
 mod polls;
 
@@ -34,6 +35,7 @@ use crate::view::reach;
 
 use gray::LinkTests;
 use lateness::Lateness;
+use leavers::Leavers;
 use lists::{Announcer, Lists};
 
 /// The shortest step. An ordinary scheduler delays a process by several milliseconds.
@@ -48,6 +50,7 @@ pub(crate) struct EarlyWarning {
     announcer: Announcer,
     lists: Lists,
     link_tests: LinkTests,
+    leavers: Leavers,
     warned: BTreeSet<MemberId>,
     /// Our last round in a view that needed no lists.
     last_without_lists: Option<Timestamp>,
@@ -55,7 +58,8 @@ pub(crate) struct EarlyWarning {
 
 impl EarlyWarning {
     pub(crate) fn new(is_followed: bool, needs_handshakes: bool) -> Self {
-        Self { is_followed, own: Lateness::new(needs_handshakes), ..Self::default() }
+        let own = Lateness::new(needs_handshakes);
+        Self { is_followed, own, leavers: Leavers::new(needs_handshakes), ..Self::default() }
     }
 
     /// Plans the next interval. Call it with each round of our own heartbeats.
@@ -75,11 +79,13 @@ impl EarlyWarning {
         } else {
             self.link_tests = LinkTests::default();
         }
+        self.leavers.handle_round(facts, out);
         self.review(facts, out);
     }
 
     /// Handles any message from a peer.
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
+        self.leavers.handle_contact(contact);
         // A response that a heartbeat has overtaken has still arrived.
         if self.tests_links(facts) && !contact.flags.sick {
             self.link_tests.handle_contact(facts, contact, &self.own, out);
@@ -156,6 +162,7 @@ impl EarlyWarning {
             unproven: self.link_tests.unproven().collect(),
             overdue: self.own.overdue().collect(),
             late: self.own.still_late().collect(),
+            leavers: self.leavers.heard(),
             deaf_since: self.own.deaf_since,
             is_followed: self.is_followed,
         }

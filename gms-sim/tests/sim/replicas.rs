@@ -7,6 +7,7 @@
 
 pub(crate) mod disks;
 mod followers;
+mod leavers;
 mod mistakes;
 mod names;
 pub(crate) mod reunion;

@@ -9,6 +9,7 @@ use crate::facts::Facts;
 use crate::followers::Hearing;
 use crate::io::outbox::Outbox;
 use crate::io::{CheckTarget, ProbeId};
+use crate::member::MemberId;
 use crate::message::CheckRequest;
 use crate::view::{View, reach};
 
@@ -60,16 +61,15 @@ impl Doubts {
         }
     }
 
-    /// Handles the outcome of any probe, and ignores those of other rules.
+    /// Handles the outcome of any probe, and ignores those of other rules. Returns the probed member, if
+    /// another incarnation has answered in its place.
     pub(in crate::followers) fn handle_probe_done(
         &mut self,
         facts: &Facts,
         probe: ProbeId,
         outcome: ProbeOutcome,
-    ) {
-        let Some(doubt) = self.all.values_mut().find(|it| it.probe == Some((facts.me.id, probe))) else {
-            return;
-        };
+    ) -> Option<MemberId> {
+        let (id, doubt) = self.all.iter_mut().find(|(_, it)| it.probe == Some((facts.me.id, probe)))?;
         doubt.probe = None;
         let sign = match outcome {
             ProbeOutcome::Other(other) if !facts.is_me(&other) => Sign::Answers,
@@ -80,12 +80,13 @@ impl Doubts {
                 if doubt.failures >= FAILURES && doubt.sign != Sign::Refuses {
                     doubt.set_sign(facts.now, Sign::Silent);
                 }
-                return;
+                return None;
             }
         };
         doubt.failures = 0;
         doubt.is_itself = !matches!(outcome, ProbeOutcome::Other(_) | ProbeOutcome::Joining);
         doubt.untimed_among = None;
         doubt.set_sign(facts.now, sign);
+        matches!(outcome, ProbeOutcome::Other(_)).then_some(*id)
     }
 }

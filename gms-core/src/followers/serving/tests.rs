@@ -9,7 +9,7 @@ use crate::wire::container::ReplicaField;
 ///
 /// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `g` is gray, `h` is both, `f` fails, `u` has restarted and is
 /// unchecked, `o` is in another pool, `l` is a replica that shuts down, `-` has left, and
-/// `x` was removed for silence.
+/// `x` was removed for silence. `b` says that it leaves, which no view shows yet.
 struct Site {
     ledger: Ledger,
     listed: Vec<u32>,
@@ -59,7 +59,7 @@ impl Site {
         let joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
         let view = if joined.is_empty() { view_of(1) } else { changed(&view_of(1), |it| it.joined = joined) };
         let ids = |wanted| having(letters, wanted).into_iter().map(id).collect::<Vec<_>>();
-        self.ledger.observe(at(self.millis), Arc::new(view), ids("qgh"));
+        self.ledger.observe(at(self.millis), Arc::new(view), ids("qgh"), ids("b"));
         self.ledger.gray =
             ids("gh").into_iter().map(|id| Gray { id, is_silent: ids("h").contains(&id) }).collect();
         let tags = [("service".into(), "web".into())];
@@ -92,6 +92,8 @@ fn orders_hold_and_advice_gives_way() {
         ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
         ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),
         ("replicas with jobs restart", "ss ls ll -- uu", "[12] [2] ? ? [12]"),
+        ("leaves without a view", "sss bss bbs bbb", "[123] [23] [3] [123]"),
+        ("a leave beside an order", "sss bds bdl", "[123] [3] [1]"),
         ("all drain", "ss dd --", "[12] [] []"),
         ("a drain beside a newcomer", "su du", "[1] []"),
         ("another tag", "su ou", "[1] []"),

@@ -58,6 +58,8 @@ pub struct MemberStream {
     waiting: Option<NextLists>,
     reports_quiet: bool,
     keeps_last: bool,
+    /// The members that say that they leave, if the reader wants to know.
+    leaving: Option<Vec<MemberId>>,
     /// Where the stream counts as a follower, once it reports quietness.
     followers: Option<Arc<Followers>>,
     following: Option<Following>,
@@ -80,6 +82,7 @@ impl MemberStream {
             waiting: Some(wait(lists)),
             reports_quiet: false,
             keeps_last: false,
+            leaving: None,
             followers: None,
             following: None,
         }
@@ -115,6 +118,11 @@ impl MemberStream {
         Self { keeps_last: true, ..self }
     }
 
+    /// Also reports a member as updated when it begins or ceases to count as leaving.
+    pub(crate) fn with_leavers(self) -> Self {
+        Self { leaving: Some(Vec::new()), ..self }
+    }
+
     /// The next change, or `None` once the member has stopped. This method is cancel safe.
     pub async fn next(&mut self) -> Option<MemberChange> {
         poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
@@ -126,7 +134,17 @@ impl MemberStream {
         self.known.departure(member.id)
     }
 
+    fn report_leavers(&mut self, now: &[MemberId]) {
+        let Some(before) = self.leaving.as_mut().filter(|it| *it != now) else { return };
+        let begun = now.iter().filter(|id| before.binary_search(id).is_err());
+        let ended = before.iter().filter(|id| now.binary_search(id).is_err());
+        let records = begun.chain(ended).filter_map(|id| self.known.view.as_ref()?.record(id).cloned());
+        self.unread.extend(records.map(MemberChange::Updated));
+        *before = now.to_vec();
+    }
+
     fn move_to(&mut self, mut list: MemberList) {
+        self.report_leavers(&list.shown.leaving);
         if self.keeps_last && (list.is_stale || (list.view.is_none() && self.known.view.is_some())) {
             let quiet =
                 self.known.view.iter().flat_map(|kept| list.quiet_in(kept, &self.known.quiet)).collect();

@@ -363,6 +363,26 @@ fn only_streams_that_ask_report_quiet_members() {
     assert!(lists.borrow().quiet.is_empty());
 }
 
+//= docs/protocol.md#fd-44
+#[test]
+fn only_readers_of_services_learn_of_a_leaver() {
+    let (lists, view) = (watch::Sender::<MemberList>::default(), Arc::new(view_with(3, 1, timing())));
+    let mut plain = MemberStream::new(lists.subscribe()).with_quiet();
+    let mut asking = MemberStream::new(lists.subscribe()).keep_last().with_leavers();
+    let mut serving = ServingStream::new(lists.subscribe(), Vec::new());
+    let mut show = |leaving, state| {
+        let shown = Arc::new(crate::followers::Shown { leaving, ..Default::default() });
+        lists.send_if_modified(|list| list.take(clock::now(), Some(&view), state, &shown));
+        let sizes = Vec::from_iter(ready(&mut serving).map(|it| it.members.len()));
+        (ready(&mut plain).count(), Vec::from_iter(ready(&mut asking)), sizes)
+    };
+    show(vec![], State::Member);
+    let update = || vec![MemberChange::Updated(Arc::clone(view.record(&id(1)).unwrap()))];
+    assert_eq!(show(vec![id(1)], State::Member), (0, update(), vec![2]));
+    show(vec![id(1)], State::Isolated);
+    assert_eq!(show(vec![], State::Isolated), (0, update(), vec![3]));
+}
+
 #[test]
 fn a_kept_list_gets_warnings_without_a_majority() {
     let (lists, view) = (watch::Sender::<MemberList>::default(), Arc::new(view_with(3, 1, timing())));
