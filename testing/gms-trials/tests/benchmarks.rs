@@ -270,6 +270,11 @@ fn lost_voters_cost_more_than_one_kill() {
             assert!(seconds(case).min(seconds(&format!("{case}, over QUIC"))) > 0.0, "{report}");
             assert!(report[case]["serf"][0].is_number(), "{report}");
         }
+        let leave = &report["one of 16 leaves just after the coordinator's host is lost"];
+        for system in ["members only", "fixed seeds"] {
+            assert!(leave[system][0].as_f64().unwrap() < 2.0, "{report}");
+        }
+        assert!(report["three voters start, and list each other"]["fixed seeds"][0].is_number(), "{report}");
         for case in ["one of two is killed", "half of the hosts are lost", "all backends are replaced"] {
             assert!(seconds(case) > 0.0 && report[case]["serf"][0].as_f64() > Some(0.0), "{report}");
         }

@@ -46,6 +46,8 @@ const SERF: &str = "serf";
 
 const START: &str = "a cold start";
 const LONE_START: &str = "ten members-only replicas start, all listed";
+const VOTERS_START: &str = "three voters start, and list each other";
+const LEAVE: &str = "one of 16 leaves just after the coordinator's host is lost";
 const THIRD_OUTAGE: &str = "a zone serves again after its third outage";
 const KILL: &str = "one member is killed";
 const VOTERS_KILLED: &str = "all three voters are killed";
@@ -70,7 +72,7 @@ pub(crate) struct RecoveryArgs {
     /// Measure only the losses of half the members or more
     #[arg(long)]
     mass_losses: bool,
-    /// Measure only a zone's repeated outages and the start, over both transports
+    /// Measure only a zone's repeated outages, the starts and a leave, over both transports
     #[arg(long)]
     outages: bool,
     /// The build of gms to measure. Default: this checkout's
@@ -119,7 +121,7 @@ pub(crate) fn command(args: &RecoveryArgs) -> Result<(), Failure> {
     write_json(&args.out, "recovery.json", &seconds)?;
     print(&format!(
         "{}The partition lasts {:?}, and a zone's outage {OUTAGE:?}. Their rows time the serving list, as do \
-         those that lose half of the members or more.\n\n\
+         the leave's and those that lose half of the members or more.\n\n\
          {}: the time until every list is right, among {MEMBERS} members with default settings.\n\n{}\n\
          All traffic was encrypted.\n",
         machine.heading("Members only, beside serf"),
@@ -158,7 +160,11 @@ fn groups(args: &RecoveryArgs) -> Vec<(&'static str, Vec<Sample>)> {
         // A quick start is bound by the CPU, so few clusters run beside it, and those are idle.
         let starts = || group(&[LONE_START], &[serf, members, members_quic], 1, 3);
         groups.extend((0..args.repeats).map(|_| ("a start of each system", starts())));
+        // Only some of these starts meet a timer, so they need more samples.
+        let starts = || group(&[VOTERS_START], &[fixed, fixed_quic], 4, 1);
+        groups.extend((0..args.repeats).map(|_| ("starts of three voters", starts())));
         let systems = [members, members_quic, serf, fixed, fixed_quic];
+        groups.extend((0..args.repeats).map(|_| ("a leave in each system", group(&[LEAVE], &systems, 1, 2))));
         groups.push(("repeated outages", group(&[THIRD_OUTAGE], &systems, args.repeats, 1)));
     }
     groups
@@ -172,8 +178,9 @@ fn rows(seconds: &Seconds) -> impl Iterator<Item = [String; 4]> {
     let cell = |row: &str, system: &str| {
         seconds[row].get(system).cloned().and_then(Spread::of).map_or_else(|| DASH.into(), median_and_range)
     };
-    let cases =
-        [START, LONE_START, KILL, VOTERS_KILLED, HEALING, THIRD_OUTAGE].into_iter().chain(MASS_LOSSES);
+    let cases = [START, LONE_START, VOTERS_START, LEAVE, KILL, VOTERS_KILLED, HEALING, THIRD_OUTAGE]
+        .into_iter()
+        .chain(MASS_LOSSES);
     let rows = cases.flat_map(|case| Carrier::ALL.map(|transport| (case, row_name(case, transport))));
     // Serf has one transport, so both rows show the same runs of it.
     rows.filter(|(_, row)| seconds.contains_key(row))
@@ -198,6 +205,8 @@ impl Sample {
     fn size(&self) -> usize {
         match self.fault {
             ONE_OF_TWO => 2,
+            VOTERS_START => VOTERS,
+            LEAVE => 16,
             REPLACED => 1 + BACKENDS,
             _ => MEMBERS,
         }
@@ -208,7 +217,12 @@ impl Sample {
     }
 
     fn format(&self) -> Format {
-        if self.system == SERF { Format::Serf } else { Format::Lists }
+        match (self.system, self.fault) {
+            (SERF, _) => Format::Serf,
+            // A follower's own start would take most of the time.
+            (_, VOTERS_START) => Format::Events,
+            _ => Format::Lists,
+        }
     }
 
     /// Returns the command line of the member at `place`.
@@ -222,9 +236,14 @@ impl Sample {
             _ => (hosts.setup.hosts, "--members-only"),
         };
         // The member list keeps a silent half for a while, so only the serving list shows these faults.
-        let filter = if self.is_cut() || MASS_LOSSES.contains(&self.fault) { "--serving" } else { "" };
+        let needs_serving = self.is_cut() || MASS_LOSSES.contains(&self.fault) || self.fault == LEAVE;
+        let filter = if needs_serving { "--serving" } else { "" };
         let security = secure_flags(self.transport);
         let (flags, http) = (hosts.member_flags(place, listed).join(" "), hosts.http(place));
+        if self.format() == Format::Events {
+            let line = format!("exec ./gms run {security} --http={http} {flags} --json --no-evidence 2>&1");
+            return Ok(vec!["sh".into(), "-c".into(), line.into()]);
+        }
         let socket = name(place) + ".sock";
         // The member becomes the follower's parent, so both end together.
         let line = format!(
@@ -244,7 +263,7 @@ impl Sample {
     ) -> Result<[f64; 2], Failure> {
         let mut places = Vec::from_iter(0..self.size());
         let start = self.until_right(cluster, &places, self.started_at.load(Ordering::Relaxed))?;
-        if self.fault == LONE_START {
+        if [LONE_START, VOTERS_START].contains(&self.fault) {
             return Ok([start; 2]);
         }
         let voters = if self.system == SERF { Vec::from_iter(0..VOTERS) } else { voters(cluster)? };
@@ -254,11 +273,28 @@ impl Sample {
         cluster.watch(Duration::from_secs(1) + self.delay + period.mul_f64(share))?;
         chance.shuffle(&mut places);
         let since = match self.fault {
+            LEAVE => return Ok([start, self.time_leave(cluster, &places, &voters)?]),
             HEALING => self.cut_and_heal(cluster, &places[..MEMBERS / 2], args.partition)?,
             THIRD_OUTAGE => self.inflict_outages(cluster, &places, &voters)?,
             _ => self.inflict_loss(cluster, &places, &voters)?,
         };
         Ok([start, self.until_right(cluster, &cluster.survivors(), since)?])
+    }
+
+    /// Loses the coordinator's host, and returns the seconds until all others drop a member that then leaves.
+    fn time_leave(&self, cluster: &mut Members, places: &[usize], voters: &[usize]) -> Result<f64, Failure> {
+        let lost = if self.system == SERF { 0 } else { coordinator(cluster)? };
+        let leaver = *places.iter().find(|place| !voters.contains(place)).expect("most don't vote");
+        cluster.hosts.net.lab()?.lose_hosts(&[lost + 1])?;
+        let since = now();
+        // Serf leaves only at this signal.
+        cluster.signal(&[leaver], Signal::INT)?;
+        cluster.victims = vec![lost, leaver];
+        let observers = cluster.survivors();
+        cluster.reaches(PATIENCE, |it| it.detection(&observers, leaver, since).is_some())?;
+        let times = cluster.detection(&observers, leaver, since);
+        let [_, dropped] = times.ok_or_else(|| cluster.hosts.give_up("the leaver stayed listed"))?;
+        Ok(dropped.as_secs_f64())
     }
 
     /// Cuts a voter and two others off three times, and returns when that ended. `places` is shuffled.
@@ -344,6 +380,13 @@ fn right_since(cluster: &Members, living: &[usize]) -> Option<u64> {
         let first = cluster.history(*place).iter().rev().take_while(|line| line.members == truth).last()?;
         Some(first.at.max(last))
     })
+}
+
+fn coordinator(cluster: &mut Members) -> Result<usize, Failure> {
+    let members = cluster.hosts.json(0, "view")["members"].take();
+    let row = members.as_array().into_iter().flatten().find(|it| it["role"] == "coordinator");
+    let place = (0..cluster.size()).find(|place| row.is_some_and(|it| it["name"] == name(*place)));
+    place.ok_or_else(|| cluster.hosts.give_up("no coordinator"))
 }
 
 fn voters(cluster: &mut Members) -> Result<Vec<usize>, Failure> {
