@@ -3,11 +3,13 @@
 //! Either *seeds* vote, the fixed addresses in `--join`, or *replicas* choose their own voters. An operator
 //! *recovers* a cluster of seeds, and *bootstraps* one of replicas.
 
+use gms_core::event::{Misfit, SeedAnswer};
+use gms_core::internal::{Mismatch, parse_answer};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::{Unknown, words};
-use crate::view::State;
+use crate::view::{State, View};
 
 /// The seeds as one member sees them.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
@@ -50,6 +52,9 @@ pub struct Seed {
     /// `answer`, for programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer_kind: Option<AnswerKind>,
+    /// `answer` as a value. It never leaves the member.
+    #[serde(skip)]
+    pub(crate) value: Option<SeedAnswer>,
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
@@ -76,15 +81,34 @@ words! {
 impl Seed {
     /// Returns `answer_kind`, also for a release that sends only the sentence.
     pub fn kind(&self) -> Option<AnswerKind> {
-        self.answer_kind.clone().or_else(|| {
-            Some(match self.answer.as_deref()? {
-                "does not answer" => AnswerKind::Silent,
-                "refused the connection" => AnswerKind::Refused,
-                "does not resolve" => AnswerKind::Unresolved,
-                "does not have the same cluster key as this member" => AnswerKind::OtherKey,
-                _ => AnswerKind::Running,
-            })
-        })
+        self.answer_kind.clone().or_else(|| Some(AnswerKind::of(&self.typed_answer()?)))
+    }
+
+    /// Returns `answer` as a value. Of another process's, only the text arrives.
+    pub(crate) fn typed_answer(&self) -> Option<SeedAnswer> {
+        // A later release may have more answers, which all come from a running process.
+        let parsed = |text: &String| parse_answer(text).unwrap_or(SeedAnswer::NotInCluster);
+        self.value.clone().or_else(|| self.answer.as_ref().map(parsed))
+    }
+
+    /// Returns the setting in which the process there differs from the member with this `view`.
+    pub(crate) fn mismatch(&self, view: &View) -> Option<Mismatch> {
+        Mismatch::of(&view.own_settings(), &self.typed_answer()?)
+    }
+}
+
+impl AnswerKind {
+    pub(crate) const fn of(answer: &SeedAnswer) -> Self {
+        match answer {
+            SeedAnswer::NoAnswer => Self::Silent,
+            SeedAnswer::Refused => Self::Refused,
+            SeedAnswer::Unresolved => Self::Unresolved,
+            SeedAnswer::Misfit(Misfit::Key) => Self::OtherKey,
+            SeedAnswer::Misfit(Misfit::Certificate) => Self::OtherCertificate,
+            SeedAnswer::Misfit(Misfit::Family) => Self::OtherFamily,
+            SeedAnswer::Misfit(Misfit::Mtu) => Self::SmallMtu,
+            _ => Self::Running,
+        }
     }
 }
 

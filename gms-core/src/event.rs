@@ -19,12 +19,14 @@ use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::view::{Change, View, ViewId};
 
+pub(crate) mod causes;
 mod display;
 mod explain;
 pub(crate) mod status;
 mod view_change;
 mod warning;
 
+use causes::mismatch::{IP_VERSION_STEP, MTU_STEP};
 pub use explain::advice;
 #[cfg(feature = "runtime")]
 pub(crate) use status::Delays;
@@ -64,11 +66,8 @@ impl Misfit {
     #[doc(hidden)]
     pub const fn network_advice(self) -> Option<&'static str> {
         match self {
-            Self::Family => Some(
-                "give this host an address and a route of that version, or start all members with --bind [::]:PORT and an \
-                 --advertise address of a version that all hosts have",
-            ),
-            Self::Mtu => Some("raise the path's MTU to 1280 or more, or use --transport udp on all members"),
+            Self::Family => Some(IP_VERSION_STEP),
+            Self::Mtu => Some(MTU_STEP),
             Self::Transport | Self::Cluster | Self::Certificate | Self::Key => None,
         }
     }

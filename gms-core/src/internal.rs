@@ -3,18 +3,20 @@
 //! A public item is a promise, even if the documentation hides it. So an item that the program, the
 //! HTTP API or the simulator needs, and users don't, is exported here and nowhere else.
 
-pub use crate::causes::addresses::{
-    AdvertiseHint, LEAVE_LOOPBACK, align, is_outdated, misfit, on_loopback, open_port, silence, waiting,
-    wrong_address,
-};
-pub use crate::causes::lists::{CHANGE_VOTERS, JoinHint, Lists, ONE_LIST};
-#[cfg(feature = "runtime")]
-pub use crate::causes::outsider::Outsider;
-pub use crate::causes::replicas::{DEAD_END, UNRESOLVED_ADVICE, bootstrap_advice};
-pub use crate::causes::search::Search;
 pub use crate::engine::rejoin::FLAPS_WITHIN;
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
+pub use crate::event::causes::addresses::{
+    AdvertiseHint, LEAVE_LOOPBACK, WrongPort, on_loopback, open_port, silence,
+};
+pub use crate::event::causes::lines::{is_outdated, misfit, parse_answer, waiting};
+pub use crate::event::causes::lists::{CHANGE_VOTERS, Lists};
+pub use crate::event::causes::mismatch::Mismatch;
+#[cfg(feature = "runtime")]
+pub use crate::event::causes::outsider::{Outsider, Reply};
+pub use crate::event::causes::{
+    Absence, Advice, Clues, Evidence, JoinCause, OwnSettings, Stage, UNRESOLVED_ADVICE,
+};
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
 pub use crate::followers::serving::{
@@ -22,6 +24,7 @@ pub use crate::followers::serving::{
     new_check_result, new_drain, service_key,
 };
 pub use crate::followers::{Gray, Shown};
+pub use crate::membership::replicas::advice::{DEAD_END, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::order::OrderRequest;
@@ -31,8 +34,6 @@ pub use crate::membership::replicas::report::{
 pub use crate::membership::replicas::reunion::obstacle::Obstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
-#[cfg(feature = "runtime")]
-pub use crate::membership::seed_table::replies::Reply;
 pub use crate::model::candidacy::Findings;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;
@@ -42,8 +43,6 @@ pub use crate::runtime::address::host_name::HostName;
 pub use crate::runtime::address::resolve::is_unanswered;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::address::sources::TwoSources;
-#[cfg(feature = "runtime")]
-pub use crate::runtime::observe::blocked_udp::BlockedUdp;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;
 pub use crate::seeds::personal::{Mode, Origin};
@@ -229,6 +228,22 @@ pub fn is_members_only(gms: &crate::Gms) -> bool {
 #[cfg(feature = "runtime")]
 pub fn transport_name(gms: &crate::Gms) -> &'static str {
     gms.transport_name()
+}
+
+/// Returns the settings with which a member compares other processes' answers.
+#[cfg(feature = "runtime")]
+pub fn own_settings(gms: &crate::Gms) -> OwnSettings {
+    gms.own_settings()
+}
+
+/// Explains a member's event `Waiting`, unless it is a replica that logs its wait by itself.
+#[cfg(feature = "runtime")]
+pub fn why_outside(
+    gms: &crate::Gms,
+    seeds: &[(SeedName, crate::event::SeedAnswer)],
+    refusal: Option<&crate::event::JoinRefusal>,
+) -> Option<(JoinCause, String)> {
+    gms.why_outside(seeds, refusal)
 }
 
 /// Returns what a replica waits for or has noticed, or `None` for any other member.

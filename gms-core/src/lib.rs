@@ -97,7 +97,6 @@ pub mod wire;
 #[doc(hidden)]
 pub mod worker;
 
-mod causes;
 mod compat;
 mod facts;
 #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime has streams of the list"))]

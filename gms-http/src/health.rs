@@ -34,11 +34,11 @@ impl App {
         local.delays = self.control.delays();
         local.peers = self.control.peer_report();
         local.view.members_only = self.control.is_members_only();
+        local.view.transport = self.control.transport_name().map(String::from);
         if let Some(report) = self.control.replica_report() {
             local.add_replica(report);
         }
         let view = &mut local.view;
-        view.transport = self.control.transport_name().map(String::from);
         view.rejoin_in_ms = self.control.rejoin_wait().and_then(|wait| wait.as_millis().try_into().ok());
         mark_shown(&mut view.members, self.control.member_list().shown());
         if let Some(https) = self.https.get() {

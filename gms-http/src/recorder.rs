@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime};
 use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::{BlockedUdp, Mode, mode};
+use gms_core::internal::{self, JoinCause, Mode, mode};
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -51,7 +51,6 @@ pub struct Recorder {
     removals: Removals,
     absences: Tracker,
     load: LoadMeter,
-    blocked_udp: BlockedUdp,
 }
 
 impl Recorder {
@@ -76,7 +75,6 @@ impl Recorder {
             removals: Removals::default(),
             absences: Tracker::default(),
             load: LoadMeter::default(),
-            blocked_udp: BlockedUdp::default(),
         }
     }
 
@@ -117,10 +115,6 @@ impl Recorder {
             Core::ViewInstalled(change) => self.describe_view(change),
             other => convert::event_kind(other, &self.names),
         };
-        if matches!(kind, EventKind::Excluded { .. }) {
-            // An excluded member joins again, so only later answers count.
-            self.blocked_udp = BlockedUdp::after(&self.gms.stats());
-        }
         match &mut kind {
             // It has missed views, so the next one has none to be compared with.
             EventKind::Rejoined(_) => self.former_view = self.view.take(),
@@ -136,25 +130,7 @@ impl Recorder {
                         convert::job_changes(before.as_deref(), change, &convert::stamp(stamped.at));
                 }
             }
-            EventKind::Waiting { advice, refusal, routine, .. } => {
-                if let Some(hint) = gms_core::internal::peer_report(&self.gms).join_hint {
-                    *advice = hint.to_string();
-                }
-                let port = self.gms.me().endpoint.addr.port();
-                if let Core::Waiting { seeds, .. } = &stamped.event
-                    && let Some(blocked) = self.blocked_udp.advice(&self.gms.stats(), seeds, port)
-                {
-                    // The sentence shows a refusal in place of the advice.
-                    refusal.iter_mut().for_each(|why| why.push_str(&format!("; {blocked}")));
-                    *advice = blocked;
-                    *routine = None;
-                }
-                if let Some(hint) = gms_core::internal::peer_report(&self.gms).advertise_hint {
-                    *routine = None;
-                    *advice = hint.advice_or(advice);
-                    refusal.iter_mut().for_each(|why| *why = hint.advice_or(why));
-                }
-            }
+            EventKind::Waiting { .. } | EventKind::SeedMisfit(_) => self.add_cause(&stamped.event, &mut kind),
             EventKind::MemberSuspected { note, .. } => note.clone_from(&stamped.note),
             EventKind::Paused { vitals, .. }
             | EventKind::Isolated { vitals, .. }
@@ -162,6 +138,39 @@ impl Recorder {
             _ => {}
         }
         convert::event(stamped.at, &stamped.me, kind)
+    }
+
+    /// Replaces the advice on a join that fails. The member knows more than its event, such as its own settings.
+    fn add_cause(&self, event: &Core, kind: &mut EventKind) {
+        let own = internal::own_settings(&self.gms);
+        match (event, kind) {
+            (Core::SeedMisfit { seed, answer }, EventKind::SeedMisfit(row)) => {
+                row.advice = Some(internal::misfit(seed, answer, &own));
+            }
+            (
+                Core::Waiting { seeds, refusal },
+                EventKind::Waiting { seeds: rows, refusal: text, advice, routine, .. },
+            ) => {
+                for ((seed, answer), row) in seeds.iter().zip(rows) {
+                    row.advice = answer.is_misfit().then(|| internal::misfit(seed, answer, &own));
+                }
+                let peers = internal::peer_report(&self.gms);
+                if peers.clues.is_udp_blocked || peers.advertise_hint.is_some() {
+                    *routine = None;
+                }
+                let Some((cause, why)) = internal::why_outside(&self.gms, seeds, refusal.as_ref()) else {
+                    return;
+                };
+                // The sentence shows a refusal in place of the advice.
+                match (text, cause) {
+                    (Some(text), JoinCause::Refused(_)) => text.clone_from(&why),
+                    (Some(text), _) if routine.is_none() => *text = format!("{text}; {why}"),
+                    _ => {}
+                }
+                *advice = why;
+            }
+            _ => {}
+        }
     }
 
     fn describe_view(&mut self, change: &ViewChange) -> EventKind {
@@ -204,7 +213,7 @@ impl Recorder {
         events: EventStream,
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
-        let mut events = gms_core::internal::peek_quiet_events(events);
+        let mut events = internal::peek_quiet_events(events);
         let (stop_on_drop, mut stopped) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);

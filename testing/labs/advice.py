@@ -260,7 +260,7 @@ def duplicate_name(site: Site) -> Cure:
     site.start(*site.hit)
 
     def cure(status: str) -> None:
-        assert re.search("its own --name|choose another", status), status
+        assert re.search("choose another --name", status), status
         site.names.update({2: "b", 3: "c"})
         site.start(*(it for it in site.hit if it != 1))
 

@@ -26,30 +26,36 @@ from networks import QUIC, put_behind_nat
 from replica_lab import Lab, T
 from replicas import DISK
 
-INNER = "can't reach it at 172.16.{}.2:7790"
+INNER = "the cluster gets no answer from the advertised address 172.16.{}.2:7790"
+OUTER = "--advertise the outer address, which the coordinator's log names"
 RIGHT_LIST = f"--join {spell('123', ':7790')}"
 # The name of a fault below, its modes, the cause and the step.
 TABLE = [
-    ("other_key", ALL, "same cluster key", "the same --key file"),
-    ("no_key", ALL, "same cluster key", "the same --key file"),
-    ("refused_certificate", ALL, "this member's certificate", "one CA"),
-    ("other_transport", ALL, "QUIC", "--transport quic"),
-    ("other_cluster", ALL, 'belongs to cluster "shop', "the same --cluster"),
-    ("other_mode", "replicas members", "without --members-only", "--members-only to all members, or to none"),
+    ("other_key", ALL, "same cluster key", "give all hosts the same --key file"),
+    ("no_key", ALL, "same cluster key", "give all hosts the same --key file"),
+    ("refused_certificate", ALL, "does not accept this member's certificate", "give both valid certificates of one CA"),
+    ("other_transport", ALL, "uses QUIC", "restart this member with --transport quic"),
+    ("other_cluster", ALL, 'belongs to cluster "shop"', "give both the same --cluster, or correct --join"),
+    ("other_mode", "replicas members", "--members-only, and this member with", "--members-only to all members"),
     ("fixed_list", "replicas", "is a replica", "--join any:HOST"),
-    ("join_any", "seeds", "has fixed voters", RIGHT_LIST),
-    ("other_list", "seeds", "other voters", "each voter lists all voters"),
+    ("join_any", "seeds", "lists fixed voters", "with the --join of the cluster's members"),
+    ("other_list", "seeds", "lists other voters", "each voter lists all voters"),
     ("distant_list", "seeds", "is in a working cluster with other voters", RIGHT_LIST),
     ("other_timing", "seeds replicas", "member-timeout is 2s", "give all members the same value"),
     ("other_ip_version", "seeds", "IP version", "an address and a route of that version"),
     ("small_mtu", ALL, "drops the 1200-byte datagrams", "raise the path's MTU"),
-    ("taken_name", ALL, 'the name "h2" is in use', "choose another"),
-    ("nothing_listens", ALL, "no member runs", "start gms on those hosts"),
-    ("unknown_name", ALL, "does not resolve", "add the name to DNS"),
-    ("inner_address", ALL, INNER.format(4), "--advertise 10.0.0.4:7790"),
+    ("taken_name", ALL, 'the name "h2" is in use', "choose another --name"),
+    ("nothing_listens", "seeds", "no member runs at 10.0.0.1:7790, 10.0.0.2:7790", "start gms on those hosts"),
+    ("nothing_listens", "replicas", "no replica that answers is in a cluster", "check the network and the firewall"),
+    ("nothing_listens", "members", "where no replica answers", "if replicas run there, open port 7790"),
+    ("unknown_name", "seeds", "this host can't resolve m1:7790", "correct those names in --join or in DNS"),
+    ("unknown_name", "replicas members", "does not resolve", "if this lasts, check the name"),
+    # Only a member that --join lists can guess its outer address.
+    ("inner_address", "seeds", INNER.format(4), OUTER),
+    ("inner_address", "replicas members", INNER.format(4), "--advertise 10.0.0.4:7790"),
     ("inner_address_of_voter", "seeds", INNER.format(3), "--advertise 10.0.0.3:7790"),
-    ("inner_address_of_guest", "seeds", INNER.format(4), "--advertise 10.0.0.4:7790"),
-    ("no_majority", "seeds", "in a cluster without a majority", "start the voters that are down"),
+    ("inner_address_of_guest", "seeds", INNER.format(4), OUTER),
+    ("no_majority", "seeds", "no answer comes from 10.0.0.2:7790, 10.0.0.3:7790", "start those hosts"),
 ]
 # How long --print waits for words that may never come. By then, a process has asked everybody several times.
 PRINTS_AFTER = 8 * T

@@ -81,7 +81,6 @@ class Row:
     then: dict[int, str] = field(default_factory=dict)
     # How many of the first hosts have a working cluster before the others start.
     founders: int = 0
-    sources: tuple[str, ...] = SOURCES
     flags: str = ""
 
 
@@ -101,7 +100,7 @@ def paste(row: Row, site: Site) -> None:
         start(site, host, spell(join))
         if count == row.founders:
             site.lab.owner()
-    texts = [wait_for(site, row.reader, source, row.says) for source in row.sources]
+    texts = [wait_for(site, row.reader, source, row.says) for source in SOURCES]
     check_offers(site, row, SOURCES)
     if row.takes:
         taken = [re.findall(f"{row.takes} `--join ([^`]+)`", text) for text in texts]
@@ -132,7 +131,7 @@ def other_setting(flag: str, site: Site) -> None:
         start(site, host, spell("123"))
     for host in 1, 3:
         for source in SOURCES:
-            text = wait_for(site, host, source, f"{flag}|with the {flag[2:]}")
+            text = wait_for(site, host, source, flag)
             assert not re.search(f"same (?!{flag})--|same {flag}(,| and) --", text), text
     site.lab.security = right
     start(site, 3, spell("123"))
@@ -162,7 +161,7 @@ sole_voter = partial(
     Row, {1: "1", 2: "123", 3: "123"}, 2, "only voter is 10.0.0.1", offers=("123", "1"), founders=1
 )
 early_guest = partial(
-    Row, {2: "123", 3: "123", 4: "1"}, 4, "no member answers|no running member|does not vote", founders=2
+    Row, {2: "123", 3: "123", 4: "1"}, 4, "or put a running member into --join", founders=2
 )
 ROWS = {
     "only_others": only_others("123"),
@@ -188,8 +187,6 @@ ROWS = {
         "this member with",
         "3",
         founders=2,
-        # The doctor asks only the hosts in --join, and none of those is in the working cluster.
-        sources=("log", "status"),
     ),
     "typo_before_any_cluster": Row(
         {1: "123", 3: "139"}, 1, "each voter lists all voters, itself too", "123", then={3: "123", 2: "123"}

@@ -429,7 +429,7 @@ def name_stays_on_host(transport: str, lab: Lab) -> None:
 
     Path("hosts4").write_text("")
     site.lab.prepare(4, "ip address add 10.0.0.14/24 dev eth0")
-    until("a failed lookup", lambda: "seed_unresolved" in log.read_text())
+    until("a failed lookup", lambda: "a name does not resolve" in log.read_text())
     lab.holds("health without DNS", is_healthy, 4 * T)
     point_name(site, "home", "10.0.0.14")
     until("the new answer", lambda: "home leads to 10.0.0.14" in log.read_text())

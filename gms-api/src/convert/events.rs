@@ -10,7 +10,8 @@ use gms_core::event::{
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::internal::{
-    HEALTH_TAG, UNCHECKED_TAG, is_outdated, new_check_result, new_drain, records_apart_from,
+    HEALTH_TAG, OwnSettings, UNCHECKED_TAG, is_outdated, misfit, new_check_result, new_drain,
+    records_apart_from,
 };
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
@@ -280,7 +281,8 @@ fn replies(seeds: &[(SeedName, SeedAnswer)]) -> Vec<SeedReply> {
 }
 
 fn reply(seed: &SeedName, answer: &SeedAnswer) -> SeedReply {
-    SeedReply { seed: seed.to_string(), answer: answer.to_string() }
+    let advice = answer.is_misfit().then(|| misfit(seed, answer, &OwnSettings::default()));
+    SeedReply { seed: seed.to_string(), answer: answer.to_string(), advice }
 }
 
 fn evidence(evidence: &evidence::Evidence, names: &Names) -> Evidence {

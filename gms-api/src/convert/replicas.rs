@@ -7,12 +7,12 @@
 //! the first seat is *personal*: it belongs to a replica instead of an address. So the list of seats
 //! decides which words and advice apply, and not the flag.
 
-use gms_core::event::{Misfit, Reunion, SeedAnswer, Status};
-use gms_core::internal::{self, ReplicaReport, ReplicaSetup};
+use gms_core::event::{Reunion, Status};
+use gms_core::internal::{self, Mismatch, ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
 use gms_core::view::View;
 
-use crate::health::cluster::{KEPT_OUT, SAME_KEY};
+use crate::health::cluster::KEPT_OUT;
 use crate::values::some;
 use crate::values::whole_millis;
 use crate::{Voters, Warning};
@@ -68,22 +68,21 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport, members_on
 
 /// Names a listed process whose settings keep it out of this replica's cluster. `KEPT_OUT` is only a note.
 pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warning> {
-    let has_other_mode = |answer: &SeedAnswer| matches!(answer, SeedAnswer::OtherCluster(name) if internal::plain_name(name).unwrap_or(name) == view.cluster);
-    if let Some((at, _)) = report.misfits.iter().find(|(_, answer)| has_other_mode(answer)) {
-        let (there, here) = if view.members_only { ("without", "with") } else { ("with", "without") };
-        let what = format!(
-            "The member at {at} runs {there} --members-only, and this one {here}, so they can't share a cluster."
-        );
-        return Some(Warning::new("modes_differ", what, "give --members-only to all members, or to none"));
-    }
-    // Any other replica with a wrong key waits, and says so. This one would seem healthy all alone.
-    let (at, answer) = report.misfits.first()?;
-    let what = format!("--join leads to {at}, which {answer}, so the list lacks it.");
-    let next = match answer {
-        SeedAnswer::Misfit(Misfit::Key) => SAME_KEY,
-        _ => internal::align(&answer.to_string()),
+    let own = view.own_settings();
+    let all = report.misfits.iter().filter_map(|(at, answer)| Some((at, Mismatch::of(&own, answer)?)));
+    // Of several differences, the mode has a code of its own.
+    let (at, mismatch) = all.min_by_key(|(_, it)| !matches!(it, Mismatch::Mode { .. }))?;
+    let kind = match mismatch {
+        Mismatch::Mode { .. } => "modes_differ",
+        // Any other replica with a wrong key waits, and says so. This one would seem healthy all alone.
+        _ if view.members_only => "seed_misfit",
+        _ => KEPT_OUT,
     };
-    Some(Warning::new(if view.members_only { "seed_misfit" } else { KEPT_OUT }, what, next))
+    Some(Warning::new(
+        kind,
+        format!("The list lacks {at}, which is in --join, but {mismatch}."),
+        mismatch.step(&own),
+    ))
 }
 
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.

@@ -4,7 +4,7 @@
 //! voters. A *warning* needs an operator, while a *note* is only advice.
 
 use gms_core::config::{self, HeartbeatRecipients};
-use gms_core::event::{self, MemberRow, Misfit, SeedAnswer, SeedRow, Status};
+use gms_core::event::{self, MemberRow, SeedAnswer, SeedRow, Status};
 use gms_core::internal::Shown;
 use gms_core::internal::{Service, plain_name, shown_seat};
 use gms_core::member::MemberId;
@@ -124,26 +124,14 @@ fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
     }
 }
 
-/// The warning's own advice, with the folder or the job that it concerns.
+/// The warning's own advice, with the job that it concerns.
 fn advice(warning: &event::Warning) -> String {
-    let general = warning.advice();
     match warning {
-        event::Warning::SeedsNotStored(why) | event::Warning::MemoNotStored(why) => {
-            // These released variants hold only the text `FILE: ERROR`, and can't gain a field.
-            // Any other text gets the general advice.
-            let Some((folder, _)) = why.rsplit_once(": ").and_then(|(file, _)| file.rsplit_once('/')) else {
-                return general.into();
-            };
-            // Systems differ on the case of the Q in "quota".
-            let is_full = why.contains("No space left") || why.contains("uota exceeded");
-            let cure = if is_full { "free space in" } else { "let the member write to" };
-            format!("{cure} {folder}")
-        }
         event::Warning::ScheduleInFuture { role, .. } => format!(
             "if the voters' clocks are right now, go on from the present with `gms jobs resume {}`",
             argument(role)
         ),
-        _ => general.into(),
+        _ => warning.advice().into(),
     }
 }
 
@@ -312,16 +300,8 @@ pub fn seeds(status: &Status) -> Seeds {
             answer: answer.map(ToString::to_string),
             misfit: answer.is_some_and(SeedAnswer::is_misfit),
             waits: Some(status.view.is_none() && is_outside),
-            answer_kind: answer.map(|answer| match answer {
-                SeedAnswer::NoAnswer => AnswerKind::Silent,
-                SeedAnswer::Refused => AnswerKind::Refused,
-                SeedAnswer::Unresolved => AnswerKind::Unresolved,
-                SeedAnswer::Misfit(Misfit::Key) => AnswerKind::OtherKey,
-                SeedAnswer::Misfit(Misfit::Certificate) => AnswerKind::OtherCertificate,
-                SeedAnswer::Misfit(Misfit::Family) => AnswerKind::OtherFamily,
-                SeedAnswer::Misfit(Misfit::Mtu) => AnswerKind::SmallMtu,
-                _ => AnswerKind::Running,
-            }),
+            answer_kind: answer.map(AnswerKind::of),
+            value: answer.cloned(),
             unknown: Unknown::default(),
         }
     };

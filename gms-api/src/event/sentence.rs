@@ -49,7 +49,7 @@ impl EventKind {
             }
             Self::AddressChanged { from, to } => format!("its address changed from {from} to {to}"),
             Self::ClockDiffers { seed, by_ms } => clock_differs(seed, *by_ms),
-            Self::SeedMisfit(reply) => internal::misfit(&reply.seed, &reply.answer),
+            Self::SeedMisfit(reply) => reply.advice.clone().unwrap_or_else(|| stored_misfit(reply)),
             Self::MemberSuspected { member, by, reason, silent_for_ms, note } => {
                 format!("{by} suspects {member}: {}", suspicion(reason, *silent_for_ms, note.as_deref()))
             }
@@ -99,7 +99,17 @@ pub fn doubt(cause: &str, reason: &str) -> String {
 
 fn waiting(seeds: &[SeedReply], why: &str) -> String {
     let rows: Vec<_> = seeds.iter().map(|it| (&it.seed, &it.answer)).collect();
-    internal::waiting(&rows, why)
+    internal::waiting(&rows, seeds.iter().any(|it| it.advice.is_some()), why)
+}
+
+/// Explains the event of an older release, which has only the answer's text.
+fn stored_misfit(SeedReply { seed, answer, .. }: &SeedReply) -> String {
+    match internal::parse_answer(answer) {
+        Some(answer) => internal::misfit(seed, &answer, &internal::OwnSettings::default()),
+        None => {
+            format!("the process at {seed} {answer}: run gms doctor, which finds the setting that differs")
+        }
+    }
 }
 
 fn summary(view: &ViewSummary) -> String {

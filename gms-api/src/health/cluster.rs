@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-use gms_core::internal::{FLAPS_WITHIN, ONE_LIST, PeerReport, align};
+use gms_core::internal::{FLAPS_WITHIN, Mismatch, OwnSettings, PeerReport};
 pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
 use gms_text::argument;
 use jiff::Timestamp;
@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use super::NAMED_MAX;
 use crate::members::WITHHOLDS;
 use crate::values::some;
-use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seeds, State, View, Warning};
+use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seed, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
 const BAD_LOSS: f64 = 0.2;
@@ -28,8 +28,19 @@ pub const MISSED_FOR: u64 = 3600;
 pub(crate) const JOIN_SILENT: &str = "join_silent";
 /// The note on a process that was started, but does not get into the cluster.
 pub(crate) const KEPT_OUT: &str = "joiner_kept_out";
-pub(crate) const SAME_KEY: &str =
-    "give all hosts the same --key file, and reload it with SIGHUP; gms key status compares the keys";
+
+impl View {
+    /// Returns the settings with which the member compares other processes' answers.
+    pub(crate) fn own_settings(&self) -> OwnSettings {
+        OwnSettings {
+            address: None,
+            cluster: Some((self.cluster.clone(), self.members_only)),
+            transport: self.transport.clone(),
+            is_replica: self.voters.is_some(),
+            is_alone: self.members.len() <= 1,
+        }
+    }
+}
 
 /// Adds any problem with this member's own state. Returns whether it is *stuck*: without a working majority.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
@@ -126,23 +137,15 @@ pub(super) fn missing_seeds(
         }
         let name = &seed.name;
         let voter = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
-        let answer = seed.answer.as_deref().unwrap_or("is not in contact");
+        let answer = answer(view, seed);
         let margin = match may_lose {
             _ if is_stuck => "",
             0 => " No further voter may fail.",
             1 => " One more voter may fail.",
             _ => " More voters may fail.",
         };
-        let next = if seed.kind() == Some(AnswerKind::OtherKey) {
-            String::from(
-                "compare `gms key status` at both; give both the same key file, and run systemctl reload gms or send SIGHUP",
-            )
-        } else if seed.kind() == Some(AnswerKind::OtherCertificate) {
-            String::from(
-                "compare `gms certs status` at both; renew what has expired, and give both the same CA",
-            )
-        } else if seed.misfit {
-            fit(name, answer, seeds, is_stuck)
+        let next = if let Some(mismatch) = seed.mismatch(view) {
+            fit(view, name, &mismatch, seeds, is_stuck)
         } else if seed.kind() == Some(AnswerKind::Running) && seed.member.is_none() && !is_stuck {
             let_join(name.rsplit(':').next().unwrap_or_default())
         } else if seed.answer.is_some() && seed.kind() == Some(AnswerKind::Running) {
@@ -169,12 +172,17 @@ pub(super) fn missing_seeds(
     }
 }
 
-/// The step for the seed `name`, whose `answer` shows other settings.
-fn fit(name: &str, answer: &str, seeds: &Seeds, is_stuck: bool) -> String {
-    let next = align(answer);
+/// What a seed that is out of contact answers, as the words after its name.
+pub(super) fn answer(view: &View, seed: &Seed) -> String {
+    let usual = || seed.answer.clone().unwrap_or_else(|| "is not in contact".into());
+    seed.mismatch(view).map_or_else(usual, |it| it.to_string())
+}
+
+/// The step for the seed `name`, which has other settings.
+fn fit(view: &View, name: &str, mismatch: &Mismatch, seeds: &Seeds, is_stuck: bool) -> String {
     // Only a working cluster may offer its list.
-    if next != ONE_LIST || is_stuck {
-        return next.into();
+    if is_stuck || !matches!(mismatch, Mismatch::List(_)) {
+        return mismatch.step(&view.own_settings());
     }
     let list: Vec<_> = seeds.seeds.iter().map(|seed| seed.name.as_str()).collect();
     format!(

@@ -66,8 +66,9 @@ pub(crate) fn explain_wait(
     report: &ReplicaReport,
     problems: &mut Vec<Warning>,
 ) {
-    let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait()) else { return };
-    let (me, next) = (&me.name, report.advice(ReplicaSetup::voters_of(me) != Some(0)));
+    let own = view.own_settings();
+    let (Some(wait), Some(why)) = (&report.waits_for, report.explain_wait(&own)) else { return };
+    let (me, next) = (&me.name, report.advice(&own, ReplicaSetup::voters_of(me) != Some(0)));
     let next =
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
     // The replica waits for a bootstrap, which is a problem of its own. Other waits replace the first problem.

@@ -240,13 +240,16 @@ fn nobody_is_told_to_start_a_seed_that_runs() {
 fn a_restarted_voter_is_told_to_wait() {
     let steps = |restarted: usize| {
         let seeds = [0, 1, 2].map(|n| {
-            let (name, waits) = (format!("h{n}:1"), n < restarted);
-            json!({ "name": name, "reachable": false, "answer_kind": "running", "waits": waits })
+            let (name, waits) = (format!("h{n}:1"), n <= restarted);
+            let other = if waits { "is up, in no cluster yet" } else { "is up, in a cluster without a majority" };
+            let answer = if n == 0 { "is this member" } else { other };
+            json!({ "name": name, "reachable": false, "answer": answer, "answer_kind": "running", "waits": waits })
         });
         let health = with_roles(view("joining"), json!({ "seeds": seeds }), json!([]));
         health.to_diagnosis().causes.into_iter().map(|it| it.next).collect::<Vec<_>>()
     };
-    let step = "gms wait; if this lasts, open port 1 for UDP and TCP on all hosts; gms doctor tests both";
+    let step = "gms wait; if this lasts, check that each has its own --name, and open port 1 for UDP and TCP on all \
+                hosts; gms doctor tests that, and also --join and --advertise";
     for restarted in [0, 1, 2] {
         assert_eq!(steps(restarted), [step]);
     }

@@ -88,7 +88,7 @@ fn doctor_names_a_blocked_direction() {
         let turn = site.until_turn();
         // Over QUIC, the answers to the member's own questions come to that port too.
         site.until_doctor(Some(match site.transport {
-            "udp" => "the cluster can't reach 10.214.77.3:7790",
+            "udp" => "the cluster gets no answer from the advertised address 10.214.77.3:7790",
             _ => "gets no answers from 10.214.77.1:7790, although other ports of this host do",
         }));
         site.assert_turn_lasts(turn);

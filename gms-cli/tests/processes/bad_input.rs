@@ -103,7 +103,7 @@ fn a_dead_seed_ends_with_three_and_is_listed_with_its_answer() {
     let dead = free_addr();
     let flags = ["--join", &dead, "--join-timeout", "1s", "--member-timeout", "1s"];
     let answer = format!("{dead} refused the connection");
-    refused(3, &flags, &[&answer, "no member answers: start one there"]);
+    refused(3, &flags, &[&answer, "start gms on those hosts"]);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_joiner_of_another_cluster_or_timing_is_told_both_values() {
     let line = format!("--name x --cluster other --join {seed} --join-timeout 1s --member-timeout 1s");
     let said = refused(3, &words(&line), &[]);
     let (first, _) = said.split_once('\n').unwrap();
-    let advice = "belongs to cluster \"default\": start this member with the cluster name \"default\"";
+    let advice = "belongs to cluster \"default\": give both the same --cluster";
     assert!(first.contains(&format!("{seed} {advice}")), "{said}");
 }
 
@@ -190,7 +190,7 @@ fn a_seed_that_does_not_fit_is_told_of_while_the_member_waits() {
     let seed = &members[0].addr;
     let mut joiner = Member::start_at("x", "127.0.0.1:0", &[seed], &["--cluster", "other"]);
     let waiting = joiner.wait_event("waiting");
-    let advice = "belongs to cluster \"default\": start this member with the cluster name \"default\"";
+    let advice = "belongs to cluster \"default\": give both the same --cluster";
     assert!(waiting["advice"].as_str().unwrap().contains(advice), "{waiting}");
     assert!(joiner.is_running());
 }

@@ -29,7 +29,7 @@ fn certificates_are_demanded_looked_at_and_read_again_at_hangup() {
     let (seed, seeds) = (members[0].addr.clone(), seeds(&members));
     let join = ["run", "--bind", "127.0.0.1:0", "--http", "off", "--join", &seeds, "--join-timeout", "2s"];
     let reason = format!("{seed} does not accept this member's certificate");
-    ends_with(3, &[&join[..], &QUIC[..]].concat(), &[&reason, "give this member a certificate"]);
+    ends_with(3, &[&join[..], &QUIC[..]].concat(), &[&reason, "give both valid certificates of one CA"]);
 
     certify(&dir, "billing");
     ends_with(2, &[&join[..], &QUIC[..], &tls[..]].concat(), &["not for this cluster"]);

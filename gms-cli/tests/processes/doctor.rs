@@ -34,7 +34,7 @@ fn a_missing_seed_is_no_problem_but_another_transport_is() {
     let join = format!("{},{}", members[0].addr, free_addr());
     let (code, told) = diagnosed(&["--transport", "quic"], &join);
     assert_eq!(code, 1);
-    assert_eq!(told[0], ("problem".into(), "speaks another transport".into()));
+    assert_eq!(told[0], ("problem".into(), "uses UDP".into()));
     assert_ne!(told[1].0, "problem", "{told:?}");
 }
 
@@ -53,7 +53,7 @@ fn what_the_cluster_would_refuse_is_found() {
         };
         let (name, addr) = (first.name.as_str(), first.addr.as_str());
         for (flags, expected) in [
-            (["--name", name], format!("name: {name:?} is taken by the member at {addr}")),
+            (["--name", name], format!("name: the name {name:?} is in use by a live member, at {addr}")),
             (["--seat", addr], format!("seat: {addr} is held by {name:?} at {addr}")),
             (["--profile", "lan"], "timing: --member-timeout is 1s in the cluster, and 5s here".into()),
         ] {

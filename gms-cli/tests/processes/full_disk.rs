@@ -27,7 +27,7 @@ fn a_member_starts_on_a_full_disk() {
         member.wait_lease();
         member.wait_log(warning);
         if flags.contains("--state-dir") {
-            member.wait_answer("GET /v1/status", |health| health.to_string().contains("free space in /"));
+            member.wait_answer("GET /v1/status", |health| health.to_string().contains("No space left"));
         }
     }
 }

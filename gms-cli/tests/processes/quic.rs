@@ -43,7 +43,7 @@ fn members_of_different_transports_say_so() {
     let quic = Member::start_at("m1", "127.0.0.1:0", &[], &QUIC);
     let join = ["run", "--bind", "127.0.0.1:0", "--http", "off", "--join-timeout", "2s", "--join"];
     for (seed, flags) in [(&udp.addr, &QUIC[..]), (&quic.addr, &[])] {
-        let why = "speaks another transport: start this member with the transport of the others";
+        let why = "speaks another transport: give both the same --transport";
         complains(gms(&join).arg(seed).args(flags), 3, &[&format!("{seed} {why}")]);
     }
 }

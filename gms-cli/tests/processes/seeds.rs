@@ -20,10 +20,10 @@ fn a_longer_list_founds_no_second_cluster() {
         assert!(event["advice"].to_string().contains("gms seeds add"), "{event}");
     }
     let status = || shown(&["status", "--at", &others[0].http]);
-    let said = until("status names the seeds", status, |it| it.contains("has other seeds"));
+    let said = until("status names the seeds", status, |it| it.contains("lists other voters"));
     assert!(!said.contains("is this member"), "{said}");
     first.wait_log("gms seeds add");
-    first.wait_warning(&format!("{} has other seeds", addrs[1]));
+    first.wait_warning(&format!("{} lists other voters", addrs[1]));
 
     first.end_by(Signal::KILL);
     let mut first = Member::start_at("m1", &addrs[0], &[&all], &[]);
@@ -66,7 +66,7 @@ fn a_guest_does_not_pass_its_join_on() {
     let guest = Member::start("m4", &[&free_addr()]);
     let status = || shown(&["status", "--at", &guest.http]);
     let said = until("a step", status, |it| it.contains("start gms on those hosts"));
-    assert!(said.contains("it finds no running member") && !said.contains("same --join"), "{said}");
+    assert!(said.contains("no member runs at") && !said.contains("same --join"), "{said}");
 }
 
 #[test]

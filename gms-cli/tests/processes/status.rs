@@ -62,7 +62,7 @@ fn a_joiner_blames_its_key() {
     };
     let seed = start("m1", &[]);
     let joiner = start("m2", &[&seed.addr]);
-    expect(&joiner.http, "status", 2, "no majority: m2 is shut out, because the cluster keys differ.");
+    expect(&joiner.http, "status", 2, "does not have the same cluster key as this member.");
 }
 
 #[test]

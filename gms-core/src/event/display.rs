@@ -8,8 +8,8 @@ use std::fmt::{self, Write as _};
 use crate::evidence::{Verdict, rounded};
 use crate::model::label::label;
 
+use super::causes::{OwnSettings, lines};
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
-use crate::causes::addresses;
 
 /// The longest list of members that is printed by name.
 const NAMED_MAX: usize = 10;
@@ -54,10 +54,10 @@ fn sentence(event: &Event) -> String {
         E::RoleAcquired { role, token } => format!("owns the role {}, with token {token}", label(role)),
         E::RoleLost { role, .. } => format!("does not own the role {} any more", label(role)),
         E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
-        E::Waiting { seeds, refusal: Some(rejection) } => addresses::waiting(seeds, &rejection.to_string()),
-        E::Waiting { seeds, .. } => addresses::waiting(seeds, &advice(seeds)),
+        E::Waiting { seeds, refusal: Some(rejection) } => lines::waiting_for(seeds, &rejection.to_string()),
+        E::Waiting { seeds, .. } => lines::waiting_for(seeds, &advice(seeds)),
         E::ClockDiffers { seed, by } => format!("the clock of voter {seed} differs by {} ms", by.as_millis()),
-        E::SeedMisfit { seed, answer } => addresses::misfit(seed, answer),
+        E::SeedMisfit { seed, answer } => lines::misfit(seed, answer, &OwnSettings::default()),
         E::JoinerRefused { joiner, address, reason } => {
             format!("refused {} at {address}: {reason}", joiner.name)
         }

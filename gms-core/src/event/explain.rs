@@ -1,20 +1,17 @@
-//! Messages that explain why a member has not joined or has stopped, and what the operator can do.
+//! The words for a seed's answer, a failed join and a stop.
 //!
-//! A joiner polls the seeds (the addresses in `--join`), and the advice follows from their responses.
-//! A *seat* is one entry of the seed list, with its vote. The *coordinator* is the leader, which
-//! admits joiners. A *misfit* is a peer whose configuration is incompatible with ours.
+//! A joiner polls the *seeds*, the addresses in `--join`. The module `causes` turns their answers into advice.
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::seeds::{SeedList, SeedName, quorum};
+use super::causes::search::Search;
+use super::causes::{Clues, Evidence, JoinCause, OwnSettings};
+use crate::seeds::SeedName;
 
-use super::{JoinFailure, Misfit, SeedAnswer, SharedSeedName, StopReason};
-use crate::causes::addresses::open_port;
-use crate::causes::lists::ONE_LIST;
-use crate::causes::search::Search;
+use super::{JoinFailure, SeedAnswer, SharedSeedName, StopReason};
 
+// Older releases of `gms` read these words, and so does `parse_answer` for stored events.
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -52,117 +49,12 @@ impl fmt::Display for JoinFailure {
 }
 
 /// Explains why a process has not joined although it was not rejected, and what to do.
+///
+/// The member's own log can be more exact, because it also knows the member's settings.
 pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
-    Search::from_seeds(seeds).map_or_else(|| advice_on_seeds(seeds), |search| advice_to_replica(&search))
-}
-
-fn advice_to_replica(Search { hosts, gist, answers }: &Search) -> String {
-    if let Some((at, response)) = answers.iter().find(|(_, response)| response.is_misfit()) {
-        return format!("the process at {}", advice_on_mismatch(at, response));
-    }
-    match gist {
-        SeedAnswer::Coordinator(coordinator) => advice_on_coordinator(*coordinator),
-        SeedAnswer::Unresolved => {
-            format!("{hosts} {gist}: if that lasts over a minute, check DNS and the name")
-        }
-        _ => format!("this replica has found no working cluster at {hosts}: its log says what it waits for"),
-    }
-}
-
-fn advice_on_coordinator(at: SocketAddr) -> String {
-    format!(
-        "the coordinator at {at} did not let this member in: check that it runs, and {} on both sides",
-        open_port(at.port())
-    )
-}
-
-fn advice_on_seeds(seeds: &[(SeedName, SeedAnswer)]) -> String {
-    if let Some((seed, response)) = seeds.iter().find(|(_, response)| response.is_misfit()) {
-        return advice_on_mismatch(seed, response);
-    }
-    if let Some((seed, response)) = seeds.iter().find(|(_, response)| *response == SeedAnswer::TwoProcesses) {
-        return format!(
-            "{seed} {response}: give each process a name of its own, so that neither takes the other's vote"
-        );
-    }
-    let is_mine = |(_, response): &&(SeedName, SeedAnswer)| *response == SeedAnswer::ThisProcess;
-    let mine: Vec<&str> = seeds.iter().filter(is_mine).map(|(seed, _)| seed.as_str()).collect();
-    if mine.len() > 1 {
-        return format!(
-            "these addresses are all this member: {}; name each process once in --join",
-            mine.join(", ")
-        );
-    }
-    let coordinator = seeds.iter().find_map(|(_, response)| match response {
-        SeedAnswer::Coordinator(addr) => Some(addr),
-        _ => None,
-    });
-    if let Some(coordinator) = coordinator {
-        return advice_on_coordinator(*coordinator);
-    }
-    let up = seeds.iter().filter(|(_, response)| response.is_from_process()).count();
-    let needed = quorum::needed(seeds.len());
-    if up < needed {
-        let verb = if needed == 1 { "is" } else { "are" };
-        // A host without a member refuses connections. Silence needs another cause.
-        let silent = seeds.iter().find(|(_, response)| *response == SeedAnswer::NoAnswer);
-        let firewall = silent.map_or_else(String::new, |(seed, _)| {
-            let dns = if seed.address().is_none() { " and DNS is right" } else { "" };
-            format!("; if the silent ones run{dns}, {}", open_port(seed.host_and_port().1))
-        });
-        // Only a voter knows that its list is the voters'. Any other process may list any members.
-        if up == 0 {
-            return format!(
-                "no member answers: start one there, or put a running member into --join{firewall}"
-            );
-        }
-        return format!(
-            "{up} of {} voters are up, and {needed} {verb} needed: start more of them, or correct --join{firewall}",
-            seeds.len()
-        );
-    }
-    let Some(mine) = mine.first() else {
-        return String::from(
-            "this member is not in its own --join, so it waits until the voters have started a cluster; if it should be a \
-             voter, correct --join, or add --seat",
-        );
-    };
-    let port = mine.rsplit(':').next().unwrap_or_default();
-    format!(
-        "enough voters are up, but they did not start a cluster: check that each has its own --name, and that port {port} \
-         passes UDP and TCP both ways; `gms doctor` tests both, and also --join and --advertise"
-    )
-}
-
-/// Explains how to fix a configuration mismatch with `seed`.
-fn advice_on_mismatch(seed: &SeedName, response: &SeedAnswer) -> String {
-    if let SeedAnswer::Misfit(misfit) = response
-        && let Some(change) = misfit.network_advice()
-    {
-        return format!("{seed} {response}: {change}");
-    }
-    let change = match response {
-        SeedAnswer::OtherCluster(name) => match crate::config::plain_name(name) {
-            Some(name) => format!("start this member with --members-only and the cluster name {name:?}"),
-            None => format!("start this member with the cluster name {name:?}"),
-        },
-        SeedAnswer::OtherSeeds(seeds) if *seeds == SeedList::placeholder().as_join() => {
-            return format!("{seed} is a replica: start this member with the same `--join any:HOST`");
-        }
-        // This answer does not show whose list is right.
-        SeedAnswer::OtherSeeds(_) => {
-            return format!(
-                "{seed} {response}: {ONE_LIST}; if that host is permanently off, restart this member"
-            );
-        }
-        SeedAnswer::Misfit(Misfit::Cluster) => String::from("correct the cluster name"),
-        SeedAnswer::Misfit(Misfit::Certificate) => String::from(
-            "see the log for the reason, and give this member a certificate, its key and the CA, all of this cluster",
-        ),
-        SeedAnswer::Misfit(Misfit::Key) => String::from("give both the same key file (--key)"),
-        _ => String::from("start this member with the transport of the others"),
-    };
-    format!("{seed} {response}: {change}, or correct --join")
+    let own = &OwnSettings { is_alone: true, ..OwnSettings::default() };
+    let evidence = Evidence { own, seeds, refusal: None, clues: &Clues::default(), stage: None };
+    JoinCause::of(&evidence).advice(own).to_string()
 }
 
 impl fmt::Display for StopReason {
@@ -187,7 +79,7 @@ impl fmt::Display for StopReason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{addr, seed};
+    use crate::testing::seed;
 
     fn failure(seeds: Vec<SeedAnswer>) -> String {
         let seeds = (0..).map(seed).zip(seeds).collect();
@@ -198,37 +90,11 @@ mod tests {
     fn a_minority_of_seeds_is_counted_and_each_is_listed() {
         let said = failure(vec![SeedAnswer::ThisProcess, SeedAnswer::Refused, SeedAnswer::Unresolved]);
         let expected = "\
-could not join a cluster in 24s: 1 of 3 voters are up, and 2 are needed: start more of them, or correct --join
+could not join a cluster in 24s: 1 of 3 voters are up, and 2 are needed; no member runs at 10.0.0.2:7790: \
+start gms on those hosts; if it runs, see gms status there
   10.0.0.1:7790 is this member
   10.0.0.2:7790 refused the connection
   10.0.0.3:7790 does not resolve";
         assert_eq!(said, expected);
-    }
-
-    #[test]
-    fn each_pair_of_answers_has_its_advice() {
-        use SeedAnswer::*;
-        let misfit =
-            "10.0.0.2:7790 belongs to cluster \"orders\": start this member with the cluster name \"orders\"";
-        for (answers, advice) in [
-            ([TwoProcesses, NotInCluster], "10.0.0.1:7790 leads to this member and to another process"),
-            ([ThisProcess, NotInCluster], "its own --name, and that port 7790 passes UDP and TCP"),
-            ([ThisProcess, NoAnswer], "if the silent ones run, open port 7790"),
-            ([Refused, Refused], "no member answers: start one there"),
-            ([NotInCluster, NotInCluster], "this member is not in its own --join"),
-            ([Coordinator(addr(7)), NoAnswer], "the coordinator at 10.0.0.8:7790 did not let this member in"),
-            ([NoAnswer, OtherCluster("orders".into())], misfit),
-        ] {
-            let said = failure(answers.into());
-            assert!(said.contains(advice), "{said}");
-        }
-    }
-
-    #[test]
-    fn a_list_is_not_offered_for_its_mere_difference() {
-        let said = failure(vec![SeedAnswer::OtherSeeds("10.0.0.9:7790".into())]);
-        assert!(said.contains(ONE_LIST), "{said}");
-        assert!(!said.contains("--join 10.0.0.9"), "{said}");
-        assert!(!said.contains("or correct --join"), "{said}");
     }
 }

@@ -12,9 +12,9 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
+use super::causes::Clues;
+use super::causes::addresses::AdvertiseHint;
 use super::{QuorumReport, SeedAnswer};
-use crate::causes::addresses::AdvertiseHint;
-use crate::causes::lists::JoinHint;
 
 /// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,8 +53,8 @@ pub struct PeerReport {
     pub lossy: Vec<String>,
     /// The voters that have left as planned, although no majority remained to remove them.
     pub departed: Vec<String>,
-    /// Why it is in no cluster, if the seeds' answers alone don't say so.
-    pub join_hint: Option<JoinHint>,
+    /// What its messages show while it is in no cluster.
+    pub clues: Clues,
     /// The advertised address that seems to keep it from them.
     pub advertise_hint: Option<AdvertiseHint>,
 }

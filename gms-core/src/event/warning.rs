@@ -312,7 +312,7 @@ fn write_other_seeds(
             "{at} is in a second cluster with this name and other seeds ({seeds}), so jobs may run twice"
         )
     } else {
-        write!(f, "{at} has other seeds ({seeds}), so it can't join, and a restart could run jobs twice")
+        write!(f, "{at} lists other voters ({seeds}), so it can't join, and a restart could run jobs twice")
     }
 }
 

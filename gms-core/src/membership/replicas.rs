@@ -17,6 +17,7 @@
 //! The hard case is the start. To new replicas, "there is no cluster" looks exactly like "the
 //! cluster is cut off and missing from DNS". So an operator, or DNS, must vouch for each founding.
 
+pub(crate) mod advice;
 pub(crate) mod arrival;
 pub(crate) mod changeover;
 pub(crate) mod conversion;

@@ -17,7 +17,7 @@ mod configured;
 mod guest;
 mod polling;
 #[cfg(feature = "runtime")]
-pub(crate) mod replies;
+mod replies;
 mod seed;
 mod stance;
 

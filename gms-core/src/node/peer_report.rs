@@ -20,7 +20,7 @@ impl Node {
             may_be_cut_off: self.roster.unreached().next().is_some(),
             lossy: lossy.map(|it| facts.view.name_of(&it.id())).collect(),
             departed: member.departed_voters(),
-            join_hint: None,
+            clues: crate::event::causes::Clues::default(),
             advertise_hint: None,
         }
     }

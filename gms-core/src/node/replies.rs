@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use crate::event::causes::outsider::Reply;
 use crate::io::Input;
 use crate::member::canonical;
-use crate::membership::seed_table::replies::Reply;
 use crate::message::{Datagram, DatagramBody, Frame, FrameBody};
 use crate::time::Timestamp;
 

@@ -28,10 +28,10 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::causes::overheard::Overheard;
 use crate::clients::{ClaimId, SessionId};
 use crate::clock;
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
+use crate::event::causes::overheard::Overheard;
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::followers::list::MemberList;
@@ -170,9 +170,9 @@ impl Driver {
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
-        let only = engine.setup().replica.as_ref().is_some_and(|replica| replica.members_only);
+        let name = &engine.setup().config.cluster_name;
         let shared =
-            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, only));
+            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, name));
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
         let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));
@@ -691,9 +691,14 @@ impl Driver {
             Event::RoleAcquired { role, token } => {
                 self.granted.remove(&(role.clone(), *token)).into_iter().for_each(deliver)
             }
-            Event::Waiting { refusal: Some(JoinRefusal::Unreachable(_)), .. } => self.note_unreachable(),
-            // The log and the readers of the event take its advice from the report.
-            Event::Waiting { .. } => self.publish_peer_report(now, &self.engine.node().status(now)),
+            Event::Waiting { refusal, .. } => {
+                if let Some(JoinRefusal::Unreachable(_)) = refusal {
+                    self.note_unreachable();
+                }
+                // The log and the readers of the event take its advice from the report.
+                self.publish_peer_report(now, &self.engine.node().status(now));
+            }
+            Event::Excluded { .. } => self.overheard.handle_exclusion(),
             Event::ViewInstalled(change) => {
                 self.transport.note_view(&change.view);
                 self.members.send_modify(|list| list.record_departures(change));

@@ -12,23 +12,17 @@ use std::sync::Arc;
 
 use gms_text::escape;
 
-use crate::causes::addresses;
-use crate::causes::search::Search;
-use crate::config::plain_name;
-use crate::event::{Event, JoinRefusal, SeedAnswer, StopReason, ViewChange, advice};
+use crate::event::causes::{UNRESOLVED_ADVICE, addresses, lines};
+use crate::event::{Event, JoinRefusal, StopReason, ViewChange};
 use crate::followers::serving::{check_result, drain_change, new_check_result, new_drain};
 use crate::member::Member;
-use crate::membership::replicas::report::{ReplicaReport, named};
-use crate::runtime::observe::blocked_udp::BlockedUdp;
+use crate::membership::replicas::report::ReplicaReport;
 use crate::runtime::shared::Shared;
-use crate::seeds::SeedName;
 use crate::view::View;
 
 /// What the log has said, so that a lasting fault gets one line.
 #[derive(Debug, Default)]
 pub(super) struct MemberLog {
-    blocked_udp: BlockedUdp,
-    wrong_address: Option<(String, String)>,
     findings: Vec<Finding>,
     /// The last view, which the next one is compared with.
     view: Option<Arc<View>>,
@@ -43,6 +37,7 @@ enum Finding {
     LastingSilence,
     OtherSettings,
     LoopbackName,
+    Unresolved,
 }
 
 impl MemberLog {
@@ -52,24 +47,29 @@ impl MemberLog {
         match event {
             // The subscriber may be what panicked.
             _ if std::thread::panicking() => {}
-            Event::Waiting { seeds, refusal } if addresses::is_outdated(refusal.as_ref(), seeds) => {}
-            Event::Waiting { seeds, refusal } => self.log_wait(seeds, refusal.as_ref(), me, shared),
+            Event::Waiting { seeds, refusal } if lines::is_outdated(refusal.as_ref(), seeds) => {}
+            Event::Waiting { seeds, refusal } => {
+                if let Some((_, why)) = shared.why_outside(seeds, refusal.as_ref()) {
+                    tracing::warn!(target: "gms::event", member, "{}", escape(&lines::waiting_for(seeds, &why)));
+                }
+            }
+            Event::SeedMisfit { seed, answer } => {
+                let line = lines::misfit(seed, answer, &shared.own_settings());
+                tracing::warn!(target: "gms::event", member, "{}", escape(&line));
+            }
             Event::Joined { .. }
             | Event::Rejoined { .. }
             | Event::Connected(_)
             | Event::Stopped { reason: StopReason::Left } => {
-                self.wrong_address = None;
                 tracing::info!(target: "gms::event", member, "{event}");
             }
             Event::Excluded { .. } => {
-                self.blocked_udp = BlockedUdp::after(&shared.stats());
                 tracing::warn!(target: "gms::event", member, "{event}");
             }
             Event::ViewInstalled(change) => self.log_view(event, change, member),
             // Each new cluster does that until its first heartbeats arrive. A lasting isolation has its own line.
             Event::JoinerRefused { reason: JoinRefusal::Isolated, .. } => {}
             Event::Isolated(_)
-            | Event::SeedMisfit { .. }
             | Event::JoinerRefused { .. }
             | Event::ClockDiffers { .. }
             | Event::AddressChanged { .. }
@@ -102,38 +102,6 @@ impl MemberLog {
         }
     }
 
-    fn log_wait(
-        &mut self,
-        seeds: &[(SeedName, SeedAnswer)],
-        refusal: Option<&JoinRefusal>,
-        me: &Member,
-        shared: &Shared,
-    ) {
-        let (search, own) = (Search::from_seeds(seeds), me.endpoint.addr);
-        let why = match (refusal, self.blocked_udp.advice(&shared.stats(), seeds, own.port())) {
-            (Some(refusal), Some(blocked)) => Some(format!("{refusal}; {blocked}")),
-            (Some(refusal), None) => Some(refusal.to_string()),
-            (None, Some(blocked)) => Some(blocked),
-            (None, None) => match &shared.peer_report.load().join_hint {
-                Some(hint) => Some(hint.to_string()),
-                None => search.as_ref().is_none_or(Search::is_news).then(|| advice(seeds)),
-            },
-        };
-        if let Some(why) = why {
-            let why = shared.advertise_hint().map_or_else(|| why.clone(), |hint| hint.advice_or(&why));
-            let line = addresses::waiting(seeds, &why);
-            tracing::warn!(target: "gms::event", member = me.name.as_str(), "{}", escape(&line));
-        }
-        let answers = search.as_ref().map_or(seeds, |it| it.answers.as_slice());
-        let mistake = addresses::wrong_address(&me.name, own, answers);
-        if mistake != self.wrong_address
-            && let Some((what, next)) = &mistake
-        {
-            tracing::warn!(target: "gms::address", "{what} Next: {next}");
-            self.wrong_address = mistake;
-        }
-    }
-
     /// Logs the new signs that a replica's working cluster of `size` members lacks others.
     pub(super) fn handle_report(
         &mut self,
@@ -152,8 +120,13 @@ impl MemberLog {
         };
         let silent = &report.outsiders.silent;
         if let Some(first) = silent.first() {
-            let (what, next) =
-                addresses::silence(&me.name, me.endpoint.addr, silent, &named(silent), first.port());
+            let (what, next) = addresses::silence(
+                &me.name,
+                me.endpoint.addr,
+                silent,
+                &addresses::named(silent),
+                first.port(),
+            );
             let alone = if size == 1 { "This replica is alone in its cluster. " } else { "" };
             if shared.members_only && report.outsiders.is_overdue {
                 if is_new(Finding::LastingSilence) {
@@ -170,12 +143,13 @@ impl MemberLog {
         if let Some((at, answer)) = report.misfits.first()
             && is_new(Finding::OtherSettings)
         {
-            let mut line = addresses::misfit(at, answer);
-            // Only this side's name has the mark of that mode, so the answer alone does not show it.
-            if matches!(answer, SeedAnswer::OtherCluster(name) if plain_name(name).is_none()) {
-                line += ", and --members-only to both or to neither";
-            }
+            let line = lines::misfit(at, answer, &shared.own_settings());
             tracing::warn!(target: "gms::replica", "{}", escape(&line));
+        }
+        if let Some(name) = report.unresolved.first()
+            && is_new(Finding::Unresolved)
+        {
+            tracing::info!(target: "gms::replica", "{name} in --join does not resolve: {UNRESOLVED_ADVICE}");
         }
         if let Some(name) = &report.loopback
             && is_new(Finding::LoopbackName)

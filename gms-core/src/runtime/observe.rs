@@ -1,6 +1,5 @@
 //! What a member counts and notices for its operator. The protocol depends on none of it.
 
-pub(crate) mod blocked_udp;
 pub(super) mod delays;
 pub(super) mod measures;
 pub(super) mod seat_watch;

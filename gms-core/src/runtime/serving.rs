@@ -13,7 +13,9 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use crate::clock;
+use crate::event::causes::{JoinCause, OwnSettings};
 use crate::event::status::PeerReport;
+use crate::event::{JoinRefusal, SeedAnswer};
 use crate::followers::list::MemberList;
 use crate::followers::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
 use crate::io::CommandError;
@@ -22,6 +24,7 @@ use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::streams::followers::Following;
 use crate::runtime::streams::members::{Lists, NextLists};
+use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -229,6 +232,18 @@ impl Gms {
             advertise_hint: shared.advertise_hint(),
             ..PeerReport::clone(&shared.peer_report.load())
         }
+    }
+
+    pub(crate) fn own_settings(&self) -> OwnSettings {
+        self.parts().0.own_settings()
+    }
+
+    pub(crate) fn why_outside(
+        &self,
+        seeds: &[(SeedName, SeedAnswer)],
+        refusal: Option<&JoinRefusal>,
+    ) -> Option<(JoinCause, String)> {
+        self.parts().0.why_outside(seeds, refusal)
     }
 
     pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {

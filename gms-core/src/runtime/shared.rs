@@ -15,9 +15,13 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
-use crate::causes::addresses::AdvertiseHint;
 use crate::clock;
+use crate::config::plain_name;
+use crate::event::causes::addresses::AdvertiseHint;
+use crate::event::causes::search::Search;
+use crate::event::causes::{Evidence, JoinCause, OwnSettings};
 use crate::event::status::PeerReport;
+use crate::event::{JoinRefusal, SeedAnswer};
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
 use crate::followers::list::MemberList;
@@ -32,6 +36,7 @@ use crate::runtime::observe::stats::{Counters, Stats};
 use crate::runtime::streams::choices::Choices;
 use crate::runtime::streams::events::Subscriptions;
 use crate::runtime::streams::followers::Followers;
+use crate::seeds::SeedName;
 use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
 use crate::view::View;
@@ -99,6 +104,8 @@ pub(super) struct Shared {
     /// Renewed with each request for the status, and before each event `Waiting`.
     pub(super) peer_report: ArcSwap<PeerReport>,
     pub(super) advertise_hint: ArcSwapOption<AdvertiseHint>,
+    /// The cluster's name as in messages, with the mark of a members-only one.
+    cluster_name: String,
     pub(super) members_only: bool,
     /// Whether the application has called `set_health`.
     pub(super) sets_health: AtomicBool,
@@ -117,7 +124,7 @@ impl Shared {
         transport: Arc<dyn Transport>,
         views: watch::Receiver<Option<Arc<View>>>,
         members: watch::Receiver<MemberList>,
-        members_only: bool,
+        cluster_name: &str,
     ) -> Self {
         let followers = Arc::clone(&subscriptions.followers);
         let published = Published {
@@ -138,7 +145,8 @@ impl Shared {
             replica_report: ArcSwapOption::empty(),
             peer_report: ArcSwap::default(),
             advertise_hint: ArcSwapOption::empty(),
-            members_only,
+            cluster_name: cluster_name.into(),
+            members_only: plain_name(cluster_name).is_some(),
             sets_health: AtomicBool::new(false),
             choices: Mutex::default(),
             names: Mutex::default(),
@@ -151,6 +159,39 @@ impl Shared {
 
     pub(super) fn advertise_hint(&self) -> Option<AdvertiseHint> {
         self.advertise_hint.load().as_deref().cloned()
+    }
+
+    pub(super) fn own_settings(&self) -> OwnSettings {
+        let published = self.published();
+        let name = plain_name(&self.cluster_name).unwrap_or(&self.cluster_name);
+        OwnSettings {
+            address: Some(published.me.endpoint.addr),
+            cluster: Some((name.into(), self.members_only)),
+            transport: Some(self.transport.name().into()),
+            is_replica: published.me.replica().is_some(),
+            is_alone: published.view.as_ref().is_none_or(|view| view.len() == 1),
+        }
+    }
+
+    /// Explains an event `Waiting`. Returns `None` for the wait of a replica, which has a line of its own.
+    pub(super) fn why_outside(
+        &self,
+        seeds: &[(SeedName, SeedAnswer)],
+        refusal: Option<&JoinRefusal>,
+    ) -> Option<(JoinCause, String)> {
+        // Before a conversion, a replica waits for fixed seeds as any member does.
+        let own = &OwnSettings { is_replica: Search::from_seeds(seeds).is_some(), ..self.own_settings() };
+        let peers = self.peer_report.load();
+        let stage = self.replica_report.load().as_ref().and_then(|it| it.stage());
+        let cause = JoinCause::of(&Evidence { own, seeds, refusal, clues: &peers.clues, stage });
+        let usual = cause.advice(own).to_string();
+        // The voters of a restarting cluster answer each other for a while, which needs no warning.
+        let has_own_line =
+            own.is_replica && matches!(cause, JoinCause::ReplicaWaits(_) | JoinCause::NoStart(_));
+        match self.advertise_hint() {
+            Some(hint) => Some((cause, hint.advice_or(&usual))),
+            None => (!has_own_line).then_some((cause, usual)),
+        }
     }
 
     pub(super) fn publish(&self, new: Published) {

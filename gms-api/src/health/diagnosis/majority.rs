@@ -9,8 +9,8 @@
 
 use std::net::SocketAddr;
 
-use gms_core::event::{Misfit, SeedAnswer};
-use gms_core::internal::{ReplicaSetup, Wait, bootstrap_advice};
+use gms_core::event::SeedAnswer;
+use gms_core::internal::{Mismatch, ReplicaSetup, Wait, bootstrap_advice};
 
 use super::{Facts, Grouping, Words, hosts, port, span};
 use crate::health::{cluster, replicas};
@@ -195,7 +195,7 @@ pub(super) fn answer(facts: &Facts<'_>, seed: &Seed) -> String {
     }
     let who =
         facts.voter_at(seed).map_or_else(|| seed.name.clone(), |name| format!("{name} ({})", seed.name));
-    format!("{who} {}.", seed.answer.as_deref().unwrap_or("is not in contact"))
+    format!("{who} {}.", cluster::answer(facts.view, seed))
 }
 
 fn is_down(facts: &Facts<'_>, seed: &Seed) -> bool {
@@ -231,36 +231,24 @@ fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
 }
 
 /// Voters answer, but with other settings. Returns whether that is so.
-pub(super) fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
-    let (me, problems) = (&facts.view.me, grouping.find(&["seed_misfit"]));
-    let misfits: Vec<_> = facts.seeds.seeds.iter().filter(|it| it.misfit).collect();
+fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
+    let Facts { view, seeds, replica, .. } = facts;
+    let own = view.own_settings();
+    let of_seeds = seeds.seeds.iter().filter_map(|it| Some((it.name.clone(), it.mismatch(view)?)));
+    let of_replicas =
+        replica.misfits.iter().filter_map(|(at, it)| Some((at.to_string(), Mismatch::of(&own, it)?)));
+    let misfits: Vec<_> = if view.voters.is_some() { of_replicas.collect() } else { of_seeds.collect() };
     // This member had a majority. If the voters that still fit could form one, it is not the odd one.
-    let fitting = facts.view.quorum.seeds.saturating_sub(misfits.len().max(facts.replica.misfits.len()));
-    if facts.view.state != State::Joining && fitting >= facts.view.quorum.needed {
-        return false;
-    }
-    let seeds = misfits.iter().filter(|it| it.kind() == Some(AnswerKind::OtherKey)).map(|it| it.name.clone());
-    let replicas = facts.replica.misfits.iter().filter(|(_, it)| *it == SeedAnswer::Misfit(Misfit::Key));
-    let other_key: Vec<_> = if facts.view.voters.is_some() {
-        replicas.map(|(at, _)| at.to_string()).collect()
-    } else {
-        seeds.collect()
-    };
-    let (words, named) = if !other_key.is_empty() {
-        let summary = format!("{me} is shut out, because the cluster keys differ.");
-        let details = vec![format!("Another key is in use at {}.", some(other_key.iter().cloned()))];
-        ((summary, details, cluster::SAME_KEY.into()), other_key)
-    } else if let (Some(first), Some(problem)) = (misfits.first(), problems.first()) {
-        let alike = misfits.iter().filter(|it| it.kind() == first.kind());
-        let summary = format!("{me} is shut out, because its settings or its network don't fit the voters'.");
-        let (details, named) = alike.map(|it| (answer(facts, it), it.name.clone())).unzip();
-        ((summary, details, problem.next.clone()), named)
-    } else {
-        return false;
-    };
+    let fitting = view.quorum.seeds.saturating_sub(misfits.len());
+    let Some((at, first)) = misfits.first().filter(|_| fitting < view.quorum.needed) else { return false };
+    let alike: Vec<_> = misfits.iter().filter(|(_, it)| it == first).map(|(name, _)| name.clone()).collect();
+    let advice = first.advice_on(at, &own);
+    let more = (alike.len() > 1).then(|| format!("The same holds for {}.", some(alike[1..].iter().cloned())));
+    let words = (format!("{} is shut out: {}.", view.me, advice.what), Vec::from_iter(more), advice.next);
     grouping.add(words, |it| {
-        it.is(&["no_majority", "not_joined", "member_suspected"])
-            || it.is(&["seed_misfit"]) && named.iter().any(|name| it.concerns(name))
+        let is_alike =
+            it.is(&["seed_misfit"]) && (it.about.is_empty() || alike.iter().any(|name| it.concerns(name)));
+        is_alike || it.is(&["no_majority", "member_suspected"])
     });
     true
 }

@@ -265,7 +265,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let extras = http::extras(config, keys, operators, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
     let (pump, printer) =
-        Pump::start(&args.outside, recorder, &started, own_key.clone(), job.is_some(), remarks)?;
+        Pump::start(&args.outside, recorder, &started, own_key.clone(), &gms, job.is_some(), remarks)?;
     if args.outside.notify_early {
         service::tell_ready(&started);
     } else if args.member.members_only {

@@ -15,7 +15,7 @@ use tracing::Level;
 use super::access::OwnKey;
 use super::on_event::OnEvent;
 use super::printer::{Feed, Printer};
-use super::replica_log::{self, ReplicaLog};
+use super::replica_log::ReplicaLog;
 use super::service;
 use crate::args::OutsideArgs;
 use crate::daemon::logging::{self, lost_lines};
@@ -64,6 +64,7 @@ impl Pump {
         recorder: Recorder,
         started: &Event,
         own_key: OwnKey,
+        gms: &gms_core::Gms,
         has_program: bool,
         remarks: watch::Sender<Remarks>,
     ) -> Result<(Self, Arc<Printer<Pumped>>), Failure> {
@@ -89,7 +90,7 @@ impl Pump {
             recorder,
             on_event,
             own_key,
-            replica_log: ReplicaLog::default(),
+            replica_log: ReplicaLog::new(gms.clone()),
         };
         pump.print(started, &json(started));
         Ok((pump, Printer::start(writer).map_err(crate::exit::no_thread)?))
@@ -111,7 +112,7 @@ impl Pump {
         let is_early_warning =
             matches!(event.kind, EventKind::MemberQuiet { .. } | EventKind::MemberHeard { .. });
         if self.with_quiet || !is_early_warning {
-            if self.json || !replica_log::is_logged_already(&stamped.event, &event.kind) {
+            if self.json || !self.replica_log.is_logged_already(&stamped.event) {
                 self.print(&event, &json);
             }
             service::tell(&event);

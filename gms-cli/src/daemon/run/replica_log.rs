@@ -3,18 +3,27 @@
 //! Events don't show who votes. So this module follows the views, and names the
 //! voters when they change. One replacement takes several views, and gets one line at its end.
 
-use gms_api::EventKind;
-use gms_core::event::{self, Event};
-use gms_core::internal::{Mode, Search, electorate, mode};
+use gms_core::Gms;
+use gms_core::event::Event;
+use gms_core::internal::{Mode, electorate, mode, why_outside};
 
 /// Follows the voters.
-#[derive(Default)]
 pub(super) struct ReplicaLog {
+    gms: Gms,
     /// Who had each vote in the last line. `None` is a vacant vote.
     logged: Vec<Option<String>>,
 }
 
 impl ReplicaLog {
+    pub(super) const fn new(gms: Gms) -> Self {
+        Self { gms, logged: Vec::new() }
+    }
+
+    /// Whether the event only says that a replica waits. The member itself logs what for.
+    pub(super) fn is_logged_already(&self, event: &Event) -> bool {
+        matches!(event, Event::Waiting { seeds, refusal } if why_outside(&self.gms, seeds, refusal.as_ref()).is_none())
+    }
+
     /// Logs the voters, if the event completes a change of them.
     pub(super) fn follow(&mut self, event: &Event) {
         let Event::ViewInstalled(change) = event else { return };
@@ -40,13 +49,4 @@ impl ReplicaLog {
         tracing::info!(target: "gms::replica", "voters: {} ({} of {wanted})", names.join(", "), names.len());
         self.logged = votes;
     }
-}
-
-/// Whether the event only says that a replica waits. The member itself logs what for.
-pub(super) fn is_logged_already(event: &Event, kind: &EventKind) -> bool {
-    let (Event::Waiting { seeds, refusal: None }, EventKind::Waiting { advice, .. }) = (event, kind) else {
-        return false;
-    };
-    // Only a replica has a search. The recorder may have added to the usual advice.
-    Search::from_seeds(seeds).is_some_and(|it| !it.is_news()) && *advice == event::advice(seeds)
 }

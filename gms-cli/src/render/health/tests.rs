@@ -204,9 +204,9 @@ fn voters_that_answer_are_not_called_missing() {
     let mut cluster = Cluster::start(3, []);
     let firewall = |host| [Fault::Streams { host, mode: StreamMode::Break }, restart(host)];
     cluster.suffer((0..3).flat_map(firewall));
-    assert_causes(&cluster.status(0), &["m0 reaches 3 of 3 voters"]);
+    assert_causes(&cluster.status(0), &["enough voters are up"]);
     let health = cluster.status_with(0, |local| local.refusal = Some(JoinRefusal::NameInUse("m0".into())));
-    assert_causes(&health, &["another member has the same name"]);
+    assert_causes(&health, &["the name \"m0\" is in use by a live member"]);
 }
 
 #[test]

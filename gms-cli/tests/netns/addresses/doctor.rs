@@ -72,7 +72,7 @@ fn a_closed_port_is_found_beside_its_member() {
         site.start_pair();
         site.drop_at(3, "ct state new");
         site.start_third(&site.flags());
-        site.diagnose(1, "the cluster can't reach 10.214.78.3:7790, although this host reaches the cluster");
+        site.diagnose(1, "the cluster gets no answer from the advertised address 10.214.78.3:7790");
         site.drop_at(3, "tcp dport 1");
         site.until_whole(&[1, 2, 3]);
         site.diagnose(0, "ok       member: is in view");

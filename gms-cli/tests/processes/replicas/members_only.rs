@@ -62,7 +62,7 @@ fn status_explains_a_mix_of_modes() {
     let cluster = Cluster::new(2);
     let (_first, other) = (cluster.replica(0, &[0], ONLY), cluster.replica(1, &[0], "--cluster shop"));
     let doctor = format!("doctor --http off --bind {} --join any:{}", free_addr(), cluster.addrs[0]);
-    eventually(&mut gms(&words(&format!("{doctor} --cluster shop"))), 1, "--members-only to both");
+    eventually(&mut gms(&words(&format!("{doctor} --cluster shop"))), 1, "--members-only to all members");
     eventually(&mut gms(&words(&format!("{doctor} {ONLY}"))), 0, "a cluster works");
     let status = eventually(&mut ask(&other, "status"), 2, "runs with --members-only");
     assert!(!status.contains("bootstrap"), "{status}");

@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::config::TimingConflict;
+use crate::event::causes::addresses::named;
 use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
@@ -201,13 +202,7 @@ impl fmt::Display for Wait {
             Self::Voters => f.write_str("most voters answer, but they have not formed a majority yet"),
             Self::NoCluster => f.write_str("no replica that answers is in a cluster"),
             Self::LostMajority { up, seats } => write!(f, "this replica reaches {up} of {seats} voters"),
-            Self::Mismatch(at) => {
-                write!(
-                    f,
-                    "another key, transport, IP version, cluster name or kind of --join is in use at {}",
-                    named(at)
-                )
-            }
+            Self::Mismatch(at) => write!(f, "other settings are in use at {} (see gms status)", named(at)),
             Self::Silent(at) => write!(f, "--join leads to {}, where no replica answers", named(at)),
             Self::Unlisted => f.write_str("--join does not lead to the address that this replica advertises"),
             Self::TooFew { found, needed } => {
@@ -219,16 +214,6 @@ impl fmt::Display for Wait {
             Self::RollCall(at) if at.is_empty() => f.write_str("the replicas are about to start a cluster"),
             Self::RollCall(at) => write!(f, "a new cluster waits for {} to agree", named(at)),
         }
-    }
-}
-
-/// Joins the first few addresses with commas, and counts the others.
-pub(crate) fn named(addresses: &[SocketAddr]) -> String {
-    const NAMED_MAX: usize = 8;
-    let first: Vec<String> = addresses.iter().take(NAMED_MAX).map(ToString::to_string).collect();
-    match addresses.len() - first.len() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
     }
 }
 

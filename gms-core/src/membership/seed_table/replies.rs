@@ -3,23 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::event::SeedAnswer;
-use crate::message::ClusterInfo;
+use crate::event::causes::outsider::Reply;
 use crate::time::Timestamp;
 
 use super::SeedTable;
-
-/// Who answers at an address of `--join`.
-#[derive(Clone, Copy, Debug)]
-pub enum Reply<'a> {
-    /// The address is silent, or refuses connections.
-    Nobody,
-    /// A process with another key, transport, cluster name or list.
-    Misfit,
-    /// The process that asks.
-    ThisProcess,
-    /// Another process, which said this.
-    Peer(&'a ClusterInfo),
-}
 
 impl SeedTable {
     /// Returns each resolved seed's address, and who answers there.

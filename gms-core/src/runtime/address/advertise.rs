@@ -252,7 +252,7 @@ pub(in crate::runtime) fn is_lost(addr: SocketAddr) -> bool {
 }
 
 /// Returns whether this host has the address. Sends nothing.
-pub(crate) fn is_local(addr: SocketAddr) -> bool {
+pub(in crate::runtime) fn is_local(addr: SocketAddr) -> bool {
     let mut any_port = addr;
     any_port.set_port(0);
     // Also connect, because with `ip_nonlocal_bind` any address can be bound. Over IPv6 that

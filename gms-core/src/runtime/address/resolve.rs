@@ -235,7 +235,7 @@ fn resolve_forever(
                 let error =
                     other.map_or_else(|error| error.to_string(), |_| String::from("it has no address"));
                 if last_error.as_ref() != Some(&error) {
-                    tracing::warn!(target: "gms::seed_unresolved", %name, %error);
+                    tracing::warn!(target: "gms::seed_unresolved", %name, %error, "a name does not resolve");
                 }
                 last_error = Some(error);
             }

@@ -23,8 +23,8 @@ mod own_name;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use crate::causes::addresses::{LEAVE_LOOPBACK, on_loopback};
 use crate::engine::seat_guard::wait_for_seed_name;
+use crate::event::causes::addresses::{LEAVE_LOOPBACK, on_loopback};
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
 use crate::runtime::address::advertise;
@@ -236,7 +236,7 @@ impl Driver {
         }
         let mut addresses = view.records().map(|it| it.endpoint.addr);
         if addresses.any(|addr| !addr.ip().is_loopback() && !advertise::is_local(addr)) {
-            self.addresses.warn(format!("{} Next: {LEAVE_LOOPBACK}", on_loopback(&self.me.name, own)));
+            self.addresses.warn(format!("{}. Next: {LEAVE_LOOPBACK}", on_loopback(&self.me.name, own)));
         }
     }
 

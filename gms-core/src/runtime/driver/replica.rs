@@ -14,18 +14,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::causes::replicas::DEAD_END;
-use crate::causes::search::Search;
+use crate::event::causes::search::Search;
 use crate::event::{Event, JoinRefusal, SeedAnswer, State, ViewChange, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
+use crate::membership::replicas::advice::DEAD_END;
 use crate::membership::replicas::report::{ReplicaReport, Wait};
 use crate::runtime::address::advertise;
 use crate::runtime::address::interfaces::{host_addresses, route_to};
 use crate::runtime::address::resolve;
 use crate::runtime::listing::Lister;
 use crate::runtime::request::RequestQueue;
+use crate::runtime::shared::Shared;
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -72,7 +73,7 @@ impl Replica {
         self.report = report;
     }
 
-    fn log_wait(&mut self, now: Timestamp, me: &Member) {
+    fn log_wait(&mut self, now: Timestamp, me: &Member, shared: &Shared) {
         let Some(wait) = &self.report.waits_for else { return };
         if *wait == Wait::Looking
             || self.logged.as_ref().is_some_and(|logged| is_same(logged, &self.report))
@@ -80,8 +81,9 @@ impl Replica {
         {
             return;
         }
-        let wait = self.report.explain_wait().unwrap_or_default();
-        match (self.report.advice(ReplicaSetup::voters_of(me) != Some(0)), &self.report.census) {
+        let own = shared.own_settings();
+        let wait = self.report.explain_wait(&own).unwrap_or_default();
+        match (self.report.advice(&own, ReplicaSetup::voters_of(me) != Some(0)), &self.report.census) {
             (Some(advice), Some(census)) => {
                 tracing::warn!(target: "gms::replica", "{wait}. {census} Next: {advice}")
             }
@@ -169,7 +171,7 @@ impl Driver {
             replica.follow(self.last_now, report);
         }
         if !self.engine.is_leaving() {
-            replica.log_wait(self.last_now, &self.me);
+            replica.log_wait(self.last_now, &self.me, &self.shared);
         }
     }
 

@@ -30,7 +30,10 @@ impl Driver {
     pub(super) fn publish_peer_report(&self, now: Timestamp, status: &crate::event::Status) {
         let node = self.engine.node();
         let mut report = node.peer_report();
-        report.join_hint = self.overheard.hint(now, status, node.seeds());
+        if status.view.is_none() {
+            let answers = Vec::from_iter(status.seeds.iter().map(|it| &it.answer));
+            report.clues = self.overheard.clues(now, &status.me, node.seeds(), &answers);
+        }
         self.shared.peer_report.store(report.into());
     }
 

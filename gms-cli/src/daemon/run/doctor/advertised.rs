@@ -13,6 +13,7 @@ use super::ask::{Heard, Question, ask};
 use super::here::Here;
 use super::seeds::Seed;
 use super::{Finding, Grade, replicas};
+use crate::network;
 
 const ABOUT: &str = "advertise";
 /// The checks that fail because of such an address, and blame the network.
@@ -75,7 +76,8 @@ impl Answers<'_> {
 
     fn outsider<'r>(&self, replies: &'r [(SocketAddr, Reply<'r>)], is_unreachable: bool) -> Outsider<'r> {
         let replica_hosts = replicas::hosts(self.here.args).map(|hosts| hosts.len());
-        Outsider { own: self.here.advertised, replies, replica_hosts, is_unreachable }
+        let is_local = |addr: SocketAddr| network::is_own(addr.ip());
+        Outsider { own: self.here.advertised, replies, replica_hosts, is_unreachable, is_local }
     }
 
     fn replies(&self) -> Vec<(SocketAddr, Reply<'_>)> {

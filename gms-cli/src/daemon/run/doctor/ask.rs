@@ -18,12 +18,9 @@ use gms_core::protocol::message::{
     Zeros,
 };
 use gms_core::seeds::{SeedError, SeedList, SeedName};
-use gms_core::transport::{Destination, Incoming, Misfit, Outgoing, SendFailure, Transport};
+use gms_core::transport::{Destination, Incoming, Outgoing, SendFailure, Transport};
 use gms_core::view::{View, ViewId};
 use gms_core::{Timestamp, clock};
-
-use super::access;
-use crate::args::RunArgs;
 
 /// How long answers may take: twice the longest round trip on earth, and a few lost packets.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
@@ -83,6 +80,8 @@ pub(super) struct Question {
     pub(super) asker: MemberId,
     /// The seeds that this member is given.
     pub(super) seeds: SeedList,
+    /// Whether this member shares a cluster with nobody, or does not run.
+    pub(super) is_alone: bool,
 }
 
 /// The ways in which a process is asked.
@@ -104,7 +103,7 @@ impl Question {
         };
         let mut id = [0; 16];
         fastrand::Rng::with_seed(clock::now().as_nanos() ^ u64::from(std::process::id())).fill(&mut id);
-        Ok(Self { cluster_name: cluster.to_owned(), asker: MemberId::from_bytes(id), seeds })
+        Ok(Self { cluster_name: cluster.to_owned(), asker: MemberId::from_bytes(id), seeds, is_alone: true })
     }
 
     /// Whether this member has `--join any:`.
@@ -266,27 +265,4 @@ fn record_answer(heard: &mut [Heard], to: &[SocketAddr], incoming: Incoming) {
         _ => heard.burst = true,
     }
     heard.info = Some(info);
-}
-
-/// What to say of a process that can't be talked to, and what to do.
-pub(super) fn explain_misfit(args: &RunArgs, misfit: Misfit) -> (String, &'static str) {
-    let next = match misfit {
-        Misfit::Key if access::is_open(args) => {
-            return (
-                "needs a key, and gms doctor was given none".into(),
-                "add --key with the cluster's key file, or the member's settings, such as --config /etc/gms/gms.toml",
-            );
-        }
-        Misfit::Certificate if access::is_open(args) => {
-            let next = "add --tls-cert, --tls-key and --tls-ca";
-            return ("needs a certificate, and gms doctor was given none".into(), next);
-        }
-        Misfit::Key => "give both the same key file (--key), and send SIGHUP to members that run",
-        Misfit::Certificate => {
-            "give both valid certificates of one CA, for the same --cluster; replacing a CA revokes its certificates"
-        }
-        Misfit::Transport => "give both the same --transport",
-        _ => misfit.network_advice().unwrap_or("give both the same --cluster"),
-    };
-    (misfit.to_string(), next)
 }

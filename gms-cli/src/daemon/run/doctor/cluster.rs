@@ -5,6 +5,8 @@
 
 use std::net::SocketAddr;
 
+use gms_core::event::JoinRefusal;
+use gms_core::internal::{Advice, JoinCause, OwnSettings};
 use gms_core::member::Member;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
@@ -64,12 +66,13 @@ pub(super) fn judge(
     let mut findings = Vec::new();
     let name = settings::name(here.args)?;
     if let Some(namesake) = view.by_name(&name).filter(is_another) {
-        let what = format!("{name:?} is taken by the member at {}", namesake.endpoint.addr);
+        let Advice { what, next } =
+            JoinCause::Refused(JoinRefusal::NameInUse(name)).advice(&OwnSettings::default());
         findings.push(Finding::new(
             Grade::Problem,
             "name",
-            what,
-            "choose another --name, or stop that member",
+            format!("{what}, at {}", namesake.endpoint.addr),
+            next,
         ));
     }
     for seed in seeds.iter().filter(|seed| seed.is_here) {
@@ -88,7 +91,7 @@ pub(super) fn judge(
         let (grade, next) = if here.args.member.members_only {
             (Grade::Note, "give all members this value, and the cluster changes over")
         } else {
-            (Grade::Problem, "leave it out, or set the cluster's value")
+            (Grade::Problem, "give all members the same value, or leave it out here")
         };
         findings.push(Finding::new(grade, "timing", what, next));
     }

@@ -6,10 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::runtime::choose_address;
-use gms_core::transport::{SendFailure, Transport};
+use gms_core::transport::Transport;
 
-use super::ask::{Heard, explain_misfit, is_automatic};
-use super::{Finding, Grade, Opened, binding, http};
+use super::ask::{Heard, is_automatic};
+use super::{Finding, Grade, Opened, binding, http, mismatch};
 use crate::args::RunArgs;
 use crate::exit::Failure;
 use crate::network;
@@ -78,15 +78,15 @@ impl<'a> Here<'a> {
     /// Judges the port. `taken` is the error from binding it, and `heard` the answer to a probe there.
     pub(super) fn port(self, taken: Option<Failure>, heard: &Heard) -> Finding {
         let Self { args, bind, .. } = self;
-        match (taken, &heard.info, heard.failure) {
+        match (taken, &heard.info, mismatch::of_process(args, heard)) {
             (Some(_), Some(info), _) => {
                 Finding::ok("port", format!("a member of cluster {} runs at {bind}", info.cluster_name))
             }
-            (Some(_), None, Some(SendFailure::Misfit(misfit))) => {
-                let (what, next) = explain_misfit(args, misfit);
-                Finding::new(Grade::Problem, "port", format!("the process at {bind} {what}"), next)
+            (Some(_), None, Some(mismatch)) => {
+                let finding = mismatch::finding(args, false, "port".into(), &mismatch);
+                Finding { what: format!("the process at {bind} {}", finding.what), ..finding }
             }
-            (Some(failure), None, _) => Finding::failure("port", failure),
+            (Some(failure), None, None) => Finding::failure("port", failure),
             (None, ..) => match http::options(&args.outside).and_then(|_| http::listen(&args.outside)) {
                 Ok(_) => Finding::ok("port", format!("{bind} is free")),
                 Err(failure) => Finding::failure("port", failure),

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gms_api::client::Client;
-use gms_core::internal::ReplicaSetup;
+use gms_core::internal::{JoinCause, OwnSettings, ReplicaSetup};
 use gms_core::member::{Endpoint, Member};
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -220,6 +220,12 @@ fn blocked(args: &RunArgs, at: SocketAddr, Arrived { datagram, connection }: Arr
             (format!("the cluster can't open QUIC connections to {at}"), "UDP")
         }
         (true, _) => (format!("the cluster can't open TCP connections to {at}"), "TCP"),
+        // Nothing tells a firewall from a NAT here, so the doctor knows no more than the member.
+        (false, false) if network::is_own(at.ip()) => {
+            let advice =
+                JoinCause::Refused(JoinRefusal::Unreachable(at.to_string())).advice(&OwnSettings::default());
+            return Finding::new(Grade::Problem, ABOUT, advice.what, advice.next);
+        }
         (false, false) => (format!("the cluster can't reach {at}"), "UDP and TCP"),
     };
     let what = format!("{what}, although this host reaches the cluster");

@@ -2,13 +2,13 @@
 //!
 //! Which list is right follows only from all answers together, so no single seed's finding can say it.
 
-use gms_core::internal::{Lists, ONE_LIST};
+use gms_core::internal::{Lists, Mismatch};
 use gms_core::seeds::SeedList;
 
 use super::ask::{Heard, Question};
 use super::here::Here;
 use super::seeds::{self, Seed};
-use super::{Finding, Grade, settings};
+use super::{Finding, Grade, mismatch, settings};
 
 /// Replaces the general step of those `findings`. `heard` has an entry for each seed that was asked.
 pub(super) async fn add_step(
@@ -17,10 +17,15 @@ pub(super) async fn add_step(
     question: &Question,
     (seeds, heard): (&[Seed], &[Heard]),
 ) {
-    let has_general_step = |finding: &Finding| finding.next.as_deref() == Some(ONE_LIST);
+    let asked = || seeds.iter().filter(|seed| seed.address().is_some()).zip(heard);
+    let has_other_list =
+        |heard: &Heard| matches!(mismatch::of_seed(here.args, question, heard), Some(Mismatch::List(_)));
+    let differing: Vec<_> =
+        asked().filter(|(_, heard)| has_other_list(heard)).map(|(seed, _)| seed.about()).collect();
+    let has_general_step =
+        |finding: &Finding| finding.grade == Grade::Problem && differing.contains(&finding.about);
     let Some(last) = findings.iter().rposition(has_general_step) else { return };
-    let asked = seeds.iter().filter_map(Seed::address).zip(heard);
-    let answers = asked.filter_map(|(at, heard)| Some((at, heard.info.as_ref()?)));
+    let answers = asked().filter_map(|(seed, heard)| Some((seed.address()?, heard.info.as_ref()?)));
     let lists = Lists {
         own: &question.seeds,
         is_listed: seeds.iter().any(|seed| seed.is_here),

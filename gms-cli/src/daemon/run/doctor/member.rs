@@ -39,13 +39,6 @@ pub(super) fn client(args: &RunArgs) -> Option<Client> {
     remote::client(&at, &Secret { http_secret: None }).ok()
 }
 
-/// Why the member has not joined yet.
-struct JoinDelay {
-    reason: String,
-    /// The member's address, if the cluster can't reach it there.
-    unreachable_at: Option<SocketAddr>,
-}
-
 /// The member that runs here.
 pub(super) struct Running<'a> {
     here: Here<'a>,
@@ -66,6 +59,11 @@ impl<'a> Running<'a> {
         Self { here, api: api.await, info }
     }
 
+    /// Whether it shares a cluster with nobody.
+    pub(super) fn is_alone(&self) -> bool {
+        self.api.as_ref().map_or(self.info.membership.is_none(), |(_, view)| view.members.len() <= 1)
+    }
+
     /// Whether it has just received something from the member with this name.
     pub(super) fn hears(&self, name: &str) -> bool {
         let Some((_, view)) = &self.api else { return false };
@@ -75,7 +73,7 @@ impl<'a> Running<'a> {
     }
 
     /// Its state, and what the doctor can't check beside it.
-    pub(super) fn state(&self) -> Vec<Finding> {
+    pub(super) async fn state(&self) -> Vec<Finding> {
         let unchecked = match &self.api {
             None => Some((
                 "does not answer at --http or --socket, so its own links were not checked".to_owned(),
@@ -91,7 +89,31 @@ impl<'a> Running<'a> {
             Some(_) => None,
         };
         let unchecked = unchecked.map(|(what, next)| Finding::new(Grade::Note, ABOUT, what, next));
-        [self.here.member(&self.info)].into_iter().chain(unchecked).collect()
+        let state = self.why_outside().await.unwrap_or_else(|| self.here.member(&self.info));
+        [state].into_iter().chain(self.why_alone()).chain(unchecked).collect()
+    }
+
+    /// Repeats what `gms status` says of a member in no cluster. The member has heard more than the doctor can,
+    /// such as the calls of a cluster that `--join` omits.
+    async fn why_outside(&self) -> Option<Finding> {
+        let (client, _) = self.api.as_ref().filter(|_| self.info.membership.is_none())?;
+        let health = client.status().await.ok()?;
+        let is_wait = |n: &usize| {
+            health.problems.get(*n).is_some_and(|it| matches!(&*it.kind, "not_joined" | "needs_bootstrap"))
+        };
+        let cause = health.to_diagnosis().causes.into_iter().find(|it| it.problems.iter().any(is_wait))?;
+        // Any other wait may be a normal part of a start.
+        let has_misfit = health.problems.iter().any(|it| it.kind == "seed_misfit");
+        let grade = if has_misfit { Grade::Problem } else { Grade::Note };
+        Some(Finding::new(grade, ABOUT, cause.summary.trim_end_matches('.'), cause.next))
+    }
+
+    /// The same for a members-only replica, which starts its own cluster if nobody answers.
+    fn why_alone(&self) -> Option<Finding> {
+        let (_, view) = self.api.as_ref().filter(|(_, view)| view.members_only && view.members.len() == 1)?;
+        let mut remarks = view.notes.iter().chain(view.warnings.iter().flatten());
+        let silence = remarks.find(|it| matches!(&*it.kind, "join_silent" | "seed_missing"))?;
+        Some(Finding::new(Grade::Note, ABOUT, silence.what.trim_end_matches('.'), &silence.next))
     }
 
     /// The links that it finds broken. `answering` are the seeds that answer the doctor.
@@ -139,38 +161,37 @@ impl<'a> Running<'a> {
         let patience = member_timeout.clamp(JOIN_TAKES_MIN, JOIN_TAKES_MAX) + AGAIN * 3;
         // The member reports a rejection up to two seconds late.
         let end = clock::now() + patience + JOIN_TAKES_MIN;
-        let reason = loop {
+        loop {
             if self.info.membership.is_some() {
                 return None;
             }
-            let delay = self.join_delay().await;
-            let unreachable_at = delay.as_ref().and_then(|it| it.unreachable_at);
-            if let (Some(at), Some(inbound)) = (unreachable_at, inbound) {
+            if let (Some(at), Some(inbound)) = (self.unreachable_at().await, inbound) {
                 // The test needs to outlast the coordinator's timeout. With `None`, it is skipped.
                 return Some(inbound.explain(at, (member_timeout < patience).then_some(patience)).await);
             }
             if clock::now() >= end {
-                break delay.map(|it| it.reason);
+                break;
             }
             sleep(AGAIN).await;
             self.info = ask(transport, question, &[self.here.reachable()]).await.pop()?.info?;
-        };
-        let next = reason.unwrap_or_else(|| "see its log, or stop it and run gms doctor again".into());
-        let others = if question.is_from_replica() { "cluster" } else { "seeds" };
+        }
+        let others = if question.is_from_replica() { "cluster" } else { "voters" };
         let what = format!("does not join, although this host reaches the {others}");
+        let next = if self.api.is_some() {
+            "see gms status"
+        } else {
+            "see its log, or stop it and run gms doctor again"
+        };
         Some(Finding::new(Grade::Problem, ABOUT, what, next))
     }
 
-    /// Reads the member's latest reason for not joining from its event history.
-    async fn join_delay(&self) -> Option<JoinDelay> {
+    /// Returns the member's address, if its last event of a wait says that the cluster can't reach it there.
+    async fn unreachable_at(&self) -> Option<SocketAddr> {
         let (client, _) = self.api.as_ref()?;
         let events = client.history(0, EVENTS).await.ok()?.events;
         for event in events.into_iter().rev() {
             match event.kind {
-                EventKind::Waiting { refusal, advice, unreachable, .. } => {
-                    let unreachable_at = unreachable.and_then(|at| at.parse().ok());
-                    return Some(JoinDelay { reason: refusal.unwrap_or(advice), unreachable_at });
-                }
+                EventKind::Waiting { unreachable, .. } => return unreachable?.parse().ok(),
                 // Older reasons belong to an earlier join.
                 EventKind::Joined(_) | EventKind::Rejoined(_) => break,
                 _ => {}

@@ -13,6 +13,7 @@ mod listener;
 mod lists;
 mod machine;
 mod member;
+mod mismatch;
 mod path;
 mod replicas;
 mod rights;

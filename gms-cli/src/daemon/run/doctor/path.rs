@@ -38,7 +38,7 @@ pub(super) async fn look(args: &RunArgs) -> Result<Vec<Finding>, Failure> {
 
 /// The same. If it `may_learn` the cluster's seeds, it starts again with those.
 async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, Failure> {
-    let question = Question::new(&args.cluster_in_messages(), &args.join)
+    let mut question = Question::new(&args.cluster_in_messages(), &args.join)
         .map_err(|error| Failure::usage(error.to_string()))?;
     let (mut here, mut seeds) = locate(args).await?;
     let bind_error = here.try_port().await.err();
@@ -67,6 +67,7 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
         return Ok(takeover::with_warnings(Box::pin(look_at_seeds(&as_guest, false)).await?, by_join));
     }
     let running = OptionFuture::from(heard_here.info.clone().map(|info| Running::new(here, info))).await;
+    question.is_alone = running.as_ref().is_none_or(Running::is_alone);
     let view = witness.as_ref().map(|(at, info)| ask_for_view(&*transport, &question, *at, info));
     let view = OptionFuture::from(view).await.flatten();
     note_seats(&mut seeds, view.as_ref(), running.as_ref());
@@ -93,8 +94,8 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
     let cluster = if has_passed { witness.as_ref().map(|(_, info)| info) } else { None };
     let port = OwnPort { here, question: &question, answering, cluster, view: view.as_ref() };
     if let Some(member) = running {
-        // These belong right after the first finding, which is about the port.
-        findings.splice(1..1, port.test_running_member(member, &*transport, &seeds).await);
+        let of_member = port.test_running_member(member, &*transport, &seeds).await;
+        add_members_findings(&mut findings, of_member, &heard_here);
     } else if is_port_free && !port.answering.is_empty() {
         findings.extend(port.test_free_port().await);
     }
@@ -103,6 +104,16 @@ async fn look_at_seeds(args: &RunArgs, may_learn: bool) -> Result<Vec<Finding>, 
 
     findings.extend(check_rights(args, view.as_ref()).await);
     Ok(findings)
+}
+
+/// Puts the findings on the running member, of which the first is its state, right after that on the port.
+fn add_members_findings(findings: &mut Vec<Finding>, of_member: Vec<Finding>, heard: &Heard) {
+    let is_outside = heard.info.as_ref().is_some_and(|it| it.membership.is_none());
+    // A member that is shut out for its settings needs no more voters.
+    if is_outside && of_member.first().is_some_and(|it| it.grade == Grade::Problem) {
+        findings.retain(|it| it.about != "majority");
+    }
+    findings.splice(1..1, of_member);
 }
 
 /// Each seed has one vote, its seat. Notes whether a member of the view holds it.
@@ -229,7 +240,7 @@ impl OwnPort<'_> {
         if self.cluster.is_some() {
             problems.extend(member.test_inbound().await);
         }
-        [member.state(), problems].concat()
+        [member.state().await, problems].concat()
     }
 
     /// Binds the free port, repeats the probes from it, and asks the cluster to contact it.

@@ -9,14 +9,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use gms_core::internal::ONE_LIST;
+use gms_core::internal::Mismatch;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;
 
-use super::ask::{Heard, Question, explain_misfit, is_automatic};
+use super::ask::{Heard, Question, is_automatic};
 use super::here::Here;
-use super::{Finding, Grade, settings};
+use super::{Finding, Grade, mismatch, settings};
 use crate::args::{RunArgs, TransportName};
 use crate::network;
 
@@ -150,33 +150,21 @@ pub(super) fn outdated_join(args: &RunArgs) -> Option<Finding> {
     })
 }
 
-/// Diagnoses a seed whose list of seeds differs from this member's by more than one change.
-fn other_seeds(args: &RunArgs, own: &SeedList, about: String, info: &ClusterInfo) -> Finding {
-    if is_automatic(&info.seeds) {
-        return Finding::new(
-            Grade::Problem,
-            about,
-            "is a replica, and no fixed seed",
-            "use --join any:HOST, as it does",
-        );
-    }
+/// Whether a member with an empty state directory would follow the cluster of `info`, despite its other list (st-16).
+fn takes_list_over(args: &RunArgs, own: &SeedList, info: &ClusterInfo) -> bool {
     let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
     let is_alone_there = has_loopback(&info.seeds) && !has_loopback(own);
     let works = !is_alone_there && info.membership.as_ref().is_some_and(|membership| !membership.isolated);
-    let (grade, what, next) = match settings::stored_seeds(args) {
-        Ok(Some(_)) => (Grade::Problem, "has other seeds than those in --state-dir", ONE_LIST),
-        // A member with an empty directory follows such a cluster (st-16).
-        Ok(None) if works && args.member.state_dir.is_some() => {
-            (Grade::Warning, "has other seeds, which this member takes over", "put them into --join")
-        }
-        _ => (Grade::Problem, "was started with other seeds", ONE_LIST),
-    };
-    Finding::new(grade, about, format!("{what}: {}", info.seeds), next)
+    works && args.member.state_dir.is_some() && matches!(settings::stored_seeds(args), Ok(None))
 }
 
 /// Diagnoses each seed, and whether a majority is up. `heard` has an entry for each that was asked.
 pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: Vec<Heard>) -> Vec<Finding> {
     let silent = heard.iter().filter(|heard| heard.is_silent()).count();
+    // A member without a vote may list any members. Only an answer shows that they are the voters.
+    let has_other_list =
+        |heard: &Heard| heard.info.as_ref().is_some_and(|it| !it.seeds.has_names_of(&question.seeds));
+    let lists_others = !seeds.iter().any(|seed| seed.is_here) && heard.iter().any(has_other_list);
     let mut heard = heard.into_iter();
     let mut findings = Vec::new();
     let mut up = 0;
@@ -188,6 +176,9 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         findings.extend(name(seed));
         findings.extend(seed.obstacle.clone());
         findings.extend(answer.map(|(_, finding)| finding));
+    }
+    if lists_others {
+        return findings;
     }
     let needed = seeds.len() / 2 + 1;
     let counted = if seeds.iter().any(|seed| seed.is_here) { ", counting this host" } else { "" };
@@ -247,21 +238,15 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
     let problem = |what: String, next: String| Finding::new(Grade::Problem, about.clone(), what, next);
     let port = name.rsplit_once(':').map_or("7790", |(_, port)| port);
     let protocols = ip_protocols(args.transport);
-    if let Some(SendFailure::Misfit(misfit)) = heard.failure {
-        let (what, next) = explain_misfit(args, misfit);
-        return problem(what, next.into());
+    match (mismatch::of_seed(args, question, heard), &heard.info) {
+        (Some(list @ Mismatch::List(_)), Some(info)) if takes_list_over(args, &question.seeds, info) => {
+            let next = "this member takes those over; put them into --join";
+            return Finding::new(Grade::Warning, about, list.to_string(), next);
+        }
+        (Some(mismatch), _) => return mismatch::finding(args, question.is_alone, about, &mismatch),
+        (None, _) => {}
     }
     let Some(info) = &heard.info else { return no_answer(seed, heard, port, args.transport) };
-    if info.cluster_name != args.cluster_in_messages() {
-        let what = format!("belongs to the cluster {}", info.cluster_name);
-        if gms_core::internal::plain_name(&info.cluster_name).unwrap_or(&info.cluster_name) == args.cluster {
-            return problem(what, String::from("give --members-only to both, or to neither"));
-        }
-        return problem(what, String::from("give both the same --cluster, or name another seed"));
-    }
-    if !seed.is_replica && !info.seeds.is_near(&question.seeds) {
-        return other_seeds(args, &question.seeds, about, info);
-    }
     let closed = |works: &str, fails: &str| {
         let what = format!("answers over {works}, but not over {fails}");
         problem(what, format!("open port {port} for {fails} in each firewall between the two, both ways"))

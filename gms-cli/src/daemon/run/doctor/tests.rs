@@ -82,8 +82,8 @@ fn each_answer_has_its_verdict() {
             Grade::Warning,
             "answers, but its clock differs from this one by 7 s",
         ),
-        (heard("orders", JOIN), Grade::Problem, "belongs to the cluster orders"),
-        (heard("default", "10.0.0.7:7790"), Grade::Problem, "was started with other seeds: 10.0.0.7:7790"),
+        (heard("orders", JOIN), Grade::Problem, "belongs to cluster \"orders\""),
+        (heard("default", "10.0.0.7:7790"), Grade::Problem, "lists other voters: 10.0.0.7:7790"),
     ] {
         assert_eq!(said(heard), (grade, what.to_owned()));
     }

@@ -12,13 +12,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::causes::addresses::AdvertiseHint;
-use crate::causes::outsider::Outsider;
+use crate::event::causes::addresses::AdvertiseHint;
+use crate::event::causes::outsider::Outsider;
 use crate::event::{Event, JoinRefusal};
 use crate::io::Input;
 use crate::member::canonical;
 use crate::membership::replicas::reunion::obstacle::Obstacle;
 use crate::message::{Frame, FrameBody};
+use crate::runtime::address::advertise::is_local;
 use crate::runtime::driver::Driver;
 use crate::time::Timestamp;
 
@@ -131,6 +132,7 @@ impl Driver {
             replies: &self.engine.node().replies(now),
             replica_hosts: setup.replica.as_ref().map(|it| it.hosts.len()),
             is_unreachable,
+            is_local,
         };
         if let Some(hint) = outsider.blame_cluster() {
             return Some(hint);

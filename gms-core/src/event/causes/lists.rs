@@ -4,36 +4,24 @@
 //! would swap lists, or start two clusters. So a message prints a list only on evidence: it is a working
 //! cluster's, or all hosts agree on it except that they omit themselves.
 //!
+//! Two lists are *near* if one change of a voter leads from one to the other, and otherwise *distant*.
+//!
 //! The hard case is a working cluster with one voter, which may have been started alone by mistake. Only
 //! the operator knows, so the advice has a step for each intent.
 
-use std::fmt;
 use std::net::SocketAddr;
 
 use crate::message::ClusterInfo;
 use crate::seeds::{SeedList, SeedName};
 
+use super::Advice;
+
 /// The step without such evidence. It is safe on every host.
-pub const ONE_LIST: &str = "if a cluster works already, use the --join that `gms seeds` shows there, and add voters \
+pub(super) const ONE_LIST: &str = "if a cluster works already, use the --join that `gms seeds` shows there, and add voters \
      with `gms seeds set` or `gms seeds add`; in a new cluster, each voter lists all voters, itself too";
 
 /// The step for an operator who has edited `--join` to get other voters.
 pub const CHANGE_VOTERS: &str = "to change the voters, follow docs/guide/runbooks.md#change-the-voters";
-
-/// Why a process is in no cluster, and what to do. Both are clauses without a full stop.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct JoinHint {
-    /// What is wrong.
-    pub what: String,
-    /// The step.
-    pub next: String,
-}
-
-impl fmt::Display for JoinHint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, self.next)
-    }
-}
 
 /// What a joiner knows of its own seed list, and of others.
 #[derive(Clone, Debug)]
@@ -51,7 +39,7 @@ pub struct Lists<'a> {
 impl Lists<'_> {
     /// Explains the wait, if different lists are its cause. Pass `true` if [`Self::with_all_hosts`] has a
     /// list that names this process.
-    pub fn hint(&self, is_among_all_hosts: bool) -> Option<JoinHint> {
+    pub fn hint(&self, is_among_all_hosts: bool) -> Option<Advice> {
         let has_replicas = self.answers.iter().any(|(_, info)| info.seeds.has_personal_seat());
         if has_replicas || self.own.has_personal_seat() {
             return None;
@@ -64,7 +52,7 @@ impl Lists<'_> {
             return Some(self.about_cluster(*at, &info.seeds));
         }
         if let Some(all) = self.with_all_hosts().filter(|_| is_among_all_hosts) {
-            return Some(JoinHint {
+            return Some(Advice {
                 what: "hosts list only the others in --join, but a voter lists itself too".into(),
                 next: format!(
                     "for a new cluster, restart all of them with `--join {all}`; if one runs elsewhere, list a member of it"
@@ -74,12 +62,12 @@ impl Lists<'_> {
         let (at, info) = self.answers.iter().find(|(_, info)| !info.seeds.has_names_of(self.own))?;
         let name = name_of(*at, info);
         Some(if self.is_listed {
-            JoinHint {
-                what: format!("{name} has other seeds, and is in no working cluster"),
+            Advice {
+                what: format!("{name} lists other voters, and is in no working cluster"),
                 next: ONE_LIST.into(),
             }
         } else {
-            JoinHint {
+            Advice {
                 what: format!("{name} is in no working cluster that this member could join"),
                 next: "see gms status there; if this member should vote, its --join must list all voters, itself too"
                     .into(),
@@ -108,7 +96,7 @@ impl Lists<'_> {
     }
 
     /// The process `at` is in a working cluster with the distant list `theirs`.
-    fn about_cluster(&self, at: SocketAddr, theirs: &SeedList) -> JoinHint {
+    fn about_cluster(&self, at: SocketAddr, theirs: &SeedList) -> Advice {
         let has_loopback = |list: &SeedList| list.names().iter().any(SeedName::is_loopback);
         // Such a list would name this host, and start a second cluster here.
         let is_local = has_loopback(theirs) && !has_loopback(self.own);
@@ -123,7 +111,7 @@ impl Lists<'_> {
         // Only its memory of that cluster keeps it from founding its own.
         let danger = if self.is_listed { ", so a restart with this list could run jobs twice" } else { "" };
         if theirs.len() > 1 {
-            return JoinHint {
+            return Advice {
                 what: format!("{at} is in a working cluster with other voters{danger}"),
                 next: format!("{restart}; {CHANGE_VOTERS}"),
             };
@@ -133,7 +121,7 @@ impl Lists<'_> {
         } else {
             String::from("a --join that lists all voters")
         };
-        JoinHint {
+        Advice {
             what: format!("{at} is in a cluster whose only voter is {join}{danger}"),
             next: format!(
                 "if that voter was started alone by mistake, restart it with {right}; if its cluster should stay, \

@@ -4,27 +4,30 @@
 //! of seeds, and public types can't grow. So users get a [`Search`] as such a list, whose first row
 //! sums up the others. Only this module knows that layout.
 
+#[cfg(feature = "runtime")]
 use std::net::SocketAddr;
 
 use crate::seeds::SeedName;
+#[cfg(feature = "runtime")]
 use crate::seeds::label::Label;
 
 use crate::event::SeedAnswer;
 
 /// The result of a replica's search for a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Search {
+pub(crate) struct Search {
     /// Stands for all hosts of `--join any:`.
-    pub(crate) hosts: SeedName,
+    pub(super) hosts: SeedName,
     /// The answer that best explains the wait.
-    pub gist: SeedAnswer,
+    pub(crate) gist: SeedAnswer,
     /// A few addresses, and what each last answered.
     pub(crate) answers: Vec<(SeedName, SeedAnswer)>,
 }
 
 impl Search {
     /// Sums up the `answers` that the replica at `own` got. Its `hosts` resolve to `listed`.
-    pub fn new(
+    #[cfg(feature = "runtime")]
+    pub(crate) fn new(
         hosts: &[SeedName],
         listed: &[SocketAddr],
         own: SocketAddr,
@@ -42,18 +45,14 @@ impl Search {
         Self { hosts: Label::AnyOf(hosts).into_name(), gist, answers }
     }
 
-    /// Whether it has found a cluster, or a peer with other settings. The replica's report explains any other wait.
-    pub const fn is_news(&self) -> bool {
-        self.gist.is_misfit() || matches!(self.gist, SeedAnswer::Coordinator(_))
-    }
-
     /// Returns the `seeds` of an event or a failure.
-    pub fn into_seeds(self) -> Vec<(SeedName, SeedAnswer)> {
+    #[cfg(feature = "runtime")]
+    pub(crate) fn into_seeds(self) -> Vec<(SeedName, SeedAnswer)> {
         [(self.hosts, self.gist)].into_iter().chain(self.answers).collect()
     }
 
     /// Returns the search in those `seeds`, or `None` if they are fixed seeds.
-    pub fn from_seeds(seeds: &[(SeedName, SeedAnswer)]) -> Option<Self> {
+    pub(crate) fn from_seeds(seeds: &[(SeedName, SeedAnswer)]) -> Option<Self> {
         let ((hosts, gist), answers) = seeds.split_first()?;
         hosts.is_any().then(|| Self { hosts: hosts.clone(), gist: gist.clone(), answers: answers.to_vec() })
     }

@@ -4,12 +4,13 @@
 //! second one. So the advice names only the form of the command that refuses unexpected silence. It
 //! never fills in the silent addresses, which the operator would then vouch for without a look.
 
-use crate::causes::addresses::align;
+use std::net::SocketAddr;
 
-use crate::membership::replicas::report::{LoopbackName, ReplicaReport, Wait};
+use crate::event::causes::mismatch::Mismatch;
+use crate::event::causes::{OwnSettings, Stage, UNRESOLVED_ADVICE};
 
-/// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
-pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";
+use super::report::{LoopbackName, ReplicaReport, Wait};
+
 /// Why nobody can join a working cluster, and what to do.
 pub const DEAD_END: (&str, &str) = (
     "--join leads to no member, so new replicas can't find this cluster",
@@ -71,8 +72,29 @@ impl ReplicaReport {
         self.loopback.as_ref().filter(|_| self.census.is_some() || self.waits_for == Some(Wait::Unlisted))
     }
 
+    /// Returns how far the replica has come, if it waits.
+    pub fn stage(&self) -> Option<Stage> {
+        Some(match self.waits_for.as_ref()? {
+            Wait::Joining(at) => Stage::Joining(*at),
+            Wait::Voters => Stage::VotersAnswer,
+            _ => Stage::Other,
+        })
+    }
+
+    /// Returns the first listed process with other settings.
+    pub fn mismatch(&self, own: &OwnSettings) -> Option<(SocketAddr, Mismatch)> {
+        match (self.misfits.first(), &self.waits_for) {
+            (Some((at, answer)), _) => Some((*at, Mismatch::of(own, answer)?)),
+            // A process with fixed voters answers as any other does, so it is no misfit.
+            (None, Some(Wait::Mismatch(at))) => {
+                Some((*at.first()?, Mismatch::JoinKind { is_replica: false }))
+            }
+            (None, _) => None,
+        }
+    }
+
     /// Says what the replica waits for. Unlike [`Wait`] alone, it knows which names are at fault.
-    pub fn explain_wait(&self) -> Option<String> {
+    pub fn explain_wait(&self, own: &OwnSettings) -> Option<String> {
         if let Some(name) = self.misleading_name() {
             return Some(name.to_string());
         }
@@ -81,12 +103,15 @@ impl ReplicaReport {
             (Wait::Unresolved, all @ [_, ..]) => {
                 format!("{} in --join don't resolve", crate::seeds::names(all))
             }
+            (Wait::Mismatch(_), _) if let Some((at, mismatch)) = self.mismatch(own) => {
+                mismatch.advice_on(at, own).what
+            }
             (wait, _) => wait.to_string(),
         })
     }
 
     /// Returns what an operator can do, unless the wait should end by itself.
-    pub fn advice(&self, may_vote: bool) -> Option<String> {
+    pub fn advice(&self, own: &OwnSettings, may_vote: bool) -> Option<String> {
         let bootstrap = bootstrap_advice(may_vote, self.has_silent());
         if let Some(name) = self.misleading_name() {
             return Some(format!("{}; or {bootstrap}", name.advice()));
@@ -106,10 +131,7 @@ impl ReplicaReport {
             Wait::OtherSite(_) => {
                 "take that address out of --join and DNS, and start this replica's voters; or, to join that cluster now, restart with an empty --state-dir".into()
             }
-            Wait::Mismatch(_) => {
-                let answer = self.misfits.first().map(|(_, answer)| answer.to_string());
-                align(&answer.unwrap_or_default()).into()
-            }
+            Wait::Mismatch(_) => self.mismatch(own)?.1.step(own),
             Wait::Disk => "wait, or repair --state-dir".into(),
             Wait::LastChance(_) => "if any other replica may still run, interrupt the bootstrap now".into(),
             Wait::Looking | Wait::Founding | Wait::Joining(_) | Wait::Voters | Wait::DnsLag | Wait::RollCall(_) => return None,

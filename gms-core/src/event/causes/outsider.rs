@@ -8,12 +8,23 @@
 
 use std::net::SocketAddr;
 
-use crate::causes::addresses::{AdvertiseHint, open_port};
+use crate::event::causes::addresses::{AdvertiseHint, open_port};
 use crate::member::canonical;
-use crate::membership::seed_table::replies::Reply;
 use crate::message::ClusterInfo;
-use crate::runtime::address::advertise::is_local;
 use crate::seeds::{SeedName, quorum};
+
+/// Who answers at an address of `--join`.
+#[derive(Clone, Copy, Debug)]
+pub enum Reply<'a> {
+    /// The address is silent, or refuses connections.
+    Nobody,
+    /// A process with another key, transport, cluster name or list.
+    Misfit,
+    /// The process that asks.
+    ThisProcess,
+    /// Another process, which said this.
+    Peer(&'a ClusterInfo),
+}
 
 /// What a process outside its cluster knows. The member and `gms doctor` both judge by it.
 #[derive(Debug)]
@@ -26,6 +37,8 @@ pub struct Outsider<'a> {
     pub replica_hosts: Option<usize>,
     /// Whether the cluster has said that it can't reach `own`.
     pub is_unreachable: bool,
+    /// Tells whether this host has an address.
+    pub is_local: fn(SocketAddr) -> bool,
 }
 
 impl Outsider<'_> {
@@ -47,6 +60,7 @@ impl Outsider<'_> {
             next += ", unless that is a load balancer's address";
         }
         // Virtual machines and container bridges have the same address on every host.
+        let is_local = self.is_local;
         let is_here = advertised.ip().is_loopback() || (is_local(advertised) && !is_local(listed));
         let fault = if is_here { "which leads to this host instead" } else { "which does not answer" };
         if !is_here {
@@ -213,7 +227,7 @@ mod tests {
     }
 
     fn host_1<'a>(replies: &'a [(SocketAddr, Reply<'a>)]) -> Outsider<'a> {
-        Outsider { own: inner(1), replies, replica_hosts: None, is_unreachable: false }
+        Outsider { own: inner(1), replies, replica_hosts: None, is_unreachable: false, is_local: |_| false }
     }
 
     #[test]
