@@ -99,12 +99,19 @@ fn watch_lists(client: &Client, args: &MembersArgs) -> MemberWatch {
 
 /// Returns one serving list, after a new cluster's grace period if need be.
 async fn serving_list(client: &Client, args: &MembersArgs) -> Result<MemberList, Failure> {
-    let (mut lists, mut must_explain) = (watch_lists(client, args), std::io::stderr().is_terminal());
+    let mut lists = watch_lists(client, args);
+    let mut must_explain = std::io::stderr().is_terminal();
+    let mut may_be_forming = true;
     loop {
         match lists.next().await {
-            Err(Error { kind: ErrorKind::NotCurrent(why), .. }) if why == FORMING => {
-                if std::mem::take(&mut must_explain) {
-                    output::complain(&format!("waiting: {why}"));
+            Err(Error { kind: ErrorKind::NotCurrent(_), .. }) if may_be_forming => {
+                let view = best_view(client).await?;
+                may_be_forming = current_list(&view).is_ok_and(|list| list.forming);
+                if !may_be_forming {
+                    // The grace period may have just ended. A new watch asks again at once.
+                    lists = watch_lists(client, args);
+                } else if std::mem::take(&mut must_explain) {
+                    output::complain(&format!("waiting: {FORMING}"));
                 }
             }
             Err(Error { kind: why @ ErrorKind::NotCurrent(_), .. }) => {

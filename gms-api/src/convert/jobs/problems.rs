@@ -88,6 +88,7 @@ impl Problems {
             JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
             JobState::Orphaned if let Some(mistake) = wrong_line(view, job) => {
                 warning("job_ownerless", &format!("{name} does not run: {mistake}"), CORRECT_CRONTAB)
+                    .about([CRONTAB_PREFIX])
             }
             JobState::Orphaned => {
                 let last =

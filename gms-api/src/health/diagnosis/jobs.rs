@@ -22,7 +22,7 @@ pub(super) fn ownerless(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         let Some(job) = &role.job else { continue };
         let Some(problem) = job.problems.iter().find(|it| it.is(&SYMPTOMS[..2])) else { continue };
         let reason_and_step = match job.state {
-            JobState::Orphaned if problem.next == CORRECT_CRONTAB => ("a crontab is wrong", CORRECT_CRONTAB),
+            JobState::Orphaned if problem.concerns(CRONTAB_PREFIX) => ("a crontab is wrong", CORRECT_CRONTAB),
             JobState::Orphaned => (
                 "no candidate is left",
                 "start gms cron (with the package: systemctl start gms-cron) or whatever ran them; or retire each with gms jobs forget",
