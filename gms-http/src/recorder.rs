@@ -111,6 +111,10 @@ impl Recorder {
             self.archive.follow_members(change, &stamped.me);
             self.backlog.learn_names(change.joined.iter().map(|it| it.name.as_str()));
         }
+        // This event comes before its view's, and a script may react to it at once.
+        if let Core::Joined { view } | Core::Rejoined { view } = &stamped.event {
+            self.backlog.learn_names(view.records().map(|it| it.name.as_str()));
+        }
         let mut kind = match &stamped.event {
             Core::ViewInstalled(change) => self.describe_view(change),
             other => convert::event_kind(other, &self.names),

@@ -528,3 +528,17 @@ async fn real_member() -> (gms_core::Gms, Server) {
     let server = crate::serve(&gms, events, "127.0.0.1:0", crate::Options::new()).unwrap();
     (gms, server)
 }
+
+#[tokio::test]
+async fn a_reader_may_come_from_a_peer_as_soon_as_the_member_has_joined() {
+    let (gms, _server) = real_member().await;
+    let mut recorder = crate::recorder::Recorder::new(&gms, &crate::Options::new());
+    // Its only member is m1. The view's own event has not been recorded yet.
+    let event = gms_core::Event::Joined { view: gms_api::testing::alone().view.unwrap() };
+    let at = gms_core::clock::wall();
+    let joined =
+        recorder.describe(&gms_core::StampedEvent { at, me: "a".into(), sequence: 1, event, note: None });
+    recorder.record(&joined);
+    let gap = recorder.backlog.after(crate::backlog::origin("m1", 7)).await.unwrap();
+    assert_eq!(gap.id, recorder.backlog.newest(), "it skips the past");
+}
