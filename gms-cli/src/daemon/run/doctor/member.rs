@@ -61,7 +61,8 @@ impl<'a> Running<'a> {
 
     /// Whether it shares a cluster with nobody.
     pub(super) fn is_alone(&self) -> bool {
-        self.api.as_ref().map_or(self.info.membership.is_none(), |(_, view)| view.members.len() <= 1)
+        let is_outside = self.info.membership.is_none();
+        self.api.as_ref().map_or(is_outside, |(_, view)| view.members.len() <= 1)
     }
 
     /// Whether it has just received something from the member with this name.
