@@ -131,7 +131,7 @@ fn judge_answers(answers: &Answers<'_>, question: &Question, view: Option<&View>
         // With `--join any:`, the addresses are interchangeable replicas instead of fixed seeds.
         replicas::judge(here, question, seeds, heard, running, view)
     } else {
-        seeds::judge(here.args, question, seeds, heard.to_vec())
+        seeds::judge(here, question, seeds, heard.to_vec())
     }
 }
 

@@ -9,7 +9,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use gms_core::internal::Mismatch;
+use gms_core::event::SeedAnswer;
+use gms_core::internal::{Advice, Clues, Evidence, JoinCause, Mismatch, OwnSettings};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;
@@ -159,7 +160,7 @@ fn takes_list_over(args: &RunArgs, own: &SeedList, info: &ClusterInfo) -> bool {
 }
 
 /// Diagnoses each seed, and whether a majority is up. `heard` has an entry for each that was asked.
-pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: Vec<Heard>) -> Vec<Finding> {
+pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: Vec<Heard>) -> Vec<Finding> {
     let silent = heard.iter().filter(|heard| heard.is_silent()).count();
     // A member without a vote may list any members. Only an answer shows that they are the voters.
     let has_other_list =
@@ -170,7 +171,7 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
     let mut up = 0;
     for seed in seeds {
         let heard = seed.address().and_then(|_| heard.next());
-        let answer = heard.map(|heard| (heard.info.is_some(), answer(args, question, seed, &heard)));
+        let answer = heard.map(|heard| (heard.info.is_some(), answer(here.args, question, seed, &heard)));
         let is_one_of_us = |(is_up, finding): &(bool, Finding)| *is_up && finding.grade != Grade::Problem;
         up += usize::from(seed.is_here || answer.as_ref().is_some_and(is_one_of_us));
         findings.extend(name(seed));
@@ -189,6 +190,8 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         // In a cluster that is only starting, the hosts without a member refuse connections.
         let what = format!("{silent} of {} voters are down or cut off from this host", seeds.len());
         let next = "start their machines, or repair the network or the firewall between them";
+        let wrong_port = (silent == seeds.len()).then(|| wrong_port(here, question)).flatten();
+        let Advice { what, next } = wrong_port.unwrap_or(Advice { what, next: next.into() });
         findings.push(Finding::new(Grade::Problem, "majority", what, next));
     } else if findings.iter().all(|finding| finding.grade != Grade::Problem) {
         // A voter counts itself. Any other member may list any members, so their number means nothing.
@@ -204,6 +207,16 @@ pub(super) fn judge(args: &RunArgs, question: &Question, seeds: &[Seed], heard: 
         findings.push(Finding::new(Grade::Note, "seeds", what, "add a third seed on any small host"));
     }
     findings
+}
+
+/// Returns the member's own advice, if a wrong port in `--join` explains why all its hosts are silent.
+fn wrong_port(here: Here<'_>, question: &Question) -> Option<Advice> {
+    let own = OwnSettings { address: Some(here.advertised), ..OwnSettings::default() };
+    let seeds: Vec<_> = question.seeds.names().iter().map(|it| (it.clone(), SeedAnswer::NoAnswer)).collect();
+    let evidence =
+        Evidence { own: &own, seeds: &seeds, refusal: None, clues: &Clues::default(), stage: None };
+    let cause = JoinCause::of(&evidence);
+    matches!(cause, JoinCause::WrongPort(_)).then(|| cause.advice(&own))
 }
 
 /// Where a name leads, if there is something to say about it.

@@ -11,8 +11,8 @@ use crate::args::{Cli, Command};
 
 const JOIN: &str = "10.0.0.1:7790,10.0.0.2:7790,10.0.0.3:7790";
 
-fn args() -> RunArgs {
-    let cli = Cli::from_words(["gms", "doctor", "--key", "gms.key", "--join", JOIN]).unwrap();
+fn args(join: &str) -> RunArgs {
+    let cli = Cli::from_words(["gms", "doctor", "--key", "gms.key", "--join", join]).unwrap();
     let Command::Doctor(args) = cli.command else { panic!("another command") };
     let mut run = args.run;
     crate::args::lists::split_member(&mut run);
@@ -35,17 +35,31 @@ fn heard(cluster: &str, join: &str) -> Heard {
     Heard { info: Some(info), small: true, large: true, stream: true, burst: true, ..Heard::default() }
 }
 
+/// The findings of a member at 10.0.0.4:7790 that has asked only one address of its `--join`.
+fn judge(join: &str, asked: &str, heard: Heard) -> Vec<Finding> {
+    let seed =
+        seeds::Seed { name: asked.into(), found: vec![asked.parse().unwrap()], ..seeds::Seed::default() };
+    let (args, own) = (args(join), "10.0.0.4:7790".parse().unwrap());
+    let here = here::Here { args: &args, bind: own, advertised: own, source: None };
+    let question = Question::new(&args.cluster, &args.join).unwrap();
+    seeds::judge(here, &question, &[seed], vec![heard])
+}
+
 /// The verdict on the only seed asked.
 fn said(heard: Heard) -> (Grade, String) {
-    let seed = seeds::Seed {
-        name: "10.0.0.2:7790".into(),
-        found: vec!["10.0.0.2:7790".parse().unwrap()],
-        ..seeds::Seed::default()
-    };
-    let args = args();
-    let question = Question::new(&args.cluster, &args.join).unwrap();
-    let finding = seeds::judge(&args, &question, &[seed], vec![heard]).remove(0);
+    let finding = judge(JOIN, "10.0.0.2:7790", heard).remove(0);
     (finding.grade, finding.what)
+}
+
+#[test]
+fn silence_at_the_http_port_is_not_blamed_on_the_network() {
+    let step = |at: &str| {
+        let silent = Heard { failure: Some(SendFailure::TimedOut), ..Heard::default() };
+        let problem = judge(at, at, silent).into_iter().find(|it| it.grade == Grade::Problem);
+        problem.unwrap().next.unwrap()
+    };
+    assert_eq!(step("10.0.0.2:7780"), "write port 7790 in --join, because 7780 is the port of the HTTP API");
+    assert!(step("10.0.0.2:7790").contains("repair the network"));
 }
 
 #[test]
