@@ -36,7 +36,7 @@ TABLE = [
     ("refused_certificate", ALL, "does not accept this member's certificate", "give both valid certificates of one CA"),
     ("other_transport", ALL, "uses QUIC", "restart this member with --transport quic"),
     ("other_cluster", ALL, 'belongs to cluster "shop"', "give both the same --cluster, or correct --join"),
-    ("other_mode", "replicas members", "--members-only, and this member with", "--members-only to all members"),
+    ("other_mode", "replicas members", "--members-only, unlike this member", "--members-only to all members"),
     ("fixed_list", "replicas", "is a replica", "--join any:HOST"),
     ("join_any", "seeds", "lists fixed voters", "with the --join of the cluster's members"),
     ("other_list", "seeds", "lists other voters", "each voter lists all voters"),

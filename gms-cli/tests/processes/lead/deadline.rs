@@ -152,7 +152,7 @@ fn the_member_stands_in_without_timers() {
 #[test]
 fn the_doctor_says_what_the_kernel_enforces() {
     let (host, doctor) = (Host::start(), "gms doctor --http off --bind 127.0.0.1:0");
-    host.expect(doctor, 0, "ok       deadline: the kernel kills a program");
+    host.expect(doctor, 0, "ok       deadline: the kernel kills a job's program");
     host.expect(&format!("prlimit --sigpending=0 {doctor}"), 0, "deadline: no timer can be set");
 }
 

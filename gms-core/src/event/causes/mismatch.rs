@@ -144,10 +144,10 @@ impl Display for Mismatch {
             Self::IpVersion => Misfit::Family.fmt(f),
             Self::Mtu => Misfit::Mtu.fmt(f),
             Self::Mode { is_members_only: true } => {
-                f.write_str("runs with --members-only, and this member without")
+                f.write_str("runs with --members-only, unlike this member")
             }
             Self::Mode { is_members_only: false } => {
-                f.write_str("runs without --members-only, and this member with")
+                f.write_str("runs without --members-only, unlike this member")
             }
             Self::Cluster { name: Some(name), .. } => write!(f, "belongs to cluster {name:?}"),
             Self::Cluster { name: None, .. } => Misfit::Cluster.fmt(f),

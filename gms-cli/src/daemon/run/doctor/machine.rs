@@ -43,13 +43,14 @@ fn deadline(has_jobs: bool) -> Vec<Finding> {
         return vec![Finding::new(Grade::Note, "system", what, "use Linux in production")];
     }
     if let Err(why) = guard::try_backstop() {
-        let what = format!("{why}, so a program that freezes together with gms can write after its turn");
+        let what =
+            format!("{why}, so a job that freezes together with gms can still write after it has moved");
         let next =
             format!("allow timer_create and F_SETSIG in the sandbox, raise `ulimit -i`, or {FENCING_ADVICE}");
         return vec![Finding::new(Grade::Note, ABOUT, what, next)];
     }
     let reach = if guard::is_global_root() { "" } else { ", unless it changes its user" };
-    let what = format!("the kernel kills a program whose turn has run out{reach}");
+    let what = format!("the kernel kills a job's program before the job can move{reach}");
     let cgroups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     // Each line is `ID:CONTROLLERS:PATH`, and only cgroup v1 names controllers.
     let has_v1_freezer = cgroups.lines().any(|line| line.split(':').nth(1) == Some("freezer"));
