@@ -53,7 +53,7 @@ fn who_has_another_key_or_none_is_told_and_stays_out() {
     {
         // A list of one seed founds nothing either: it is not this process.
         let (code, events, said) = streams(gms(&join).args(["--join", seed]).args(flags));
-        let reason = format!("{seed} {OTHER_KEY} as this member: give both the same key file");
+        let reason = format!("{seed} {OTHER_KEY} as this member: give all hosts the same --key file");
         assert!(code == 3 && said.contains(&reason) && said.contains(&own), "{said}");
         assert_has(&events, &["waiting for", &own]);
         assert!(!events.contains("joined"), "{events}");

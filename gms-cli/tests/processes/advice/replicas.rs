@@ -34,7 +34,7 @@ fn only_unreplaced_voters_raise_an_alarm() {
     });
     expect(&at, "status -v", 0, "3 of 3 in contact, 2 needed, 1 may fail\nspares       1");
     eventually(&mut doctor(&join), 0, "the cluster reaches this host");
-    says(&mut doctor(&addrs[0]), 1, "use --join any:HOST");
+    says(&mut doctor(&addrs[0]), 1, "the same `--join any:HOST`");
 
     let dead = kill_voter(&mut all);
     let said = expect(&at, "status -v", 0, "1 may fail\nspares       0");
