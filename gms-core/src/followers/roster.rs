@@ -95,7 +95,7 @@ impl Roster {
         let distrusts_lists = facts.now < self.distrust.lists_until;
         self.doubts.probe(facts, hearing, distrusts_lists, list.as_ref().unwrap_or(&facts.view), out);
         let listed = list.as_ref().unwrap_or(&facts.view);
-        self.restarted.retain(|id| listed.contains(id));
+        self.restarted.retain(|id| listed.contains(id) || hearing.leavers.contains_key(id));
         self.show(facts, hearing, list);
     }
 
@@ -402,6 +402,16 @@ mod tests {
         assert!(!is_dropped(&[0, 1], interval - 1));
         assert!(is_dropped(&[0, 1], interval));
         assert!(is_dropped(&[0, 3], 50), "one late voter is no cut");
+    }
+
+    #[test]
+    //= docs/protocol.md#fd-44
+    fn a_restarted_leavers_flag_does_not_return_with_its_removal() {
+        let leavers = BTreeMap::from([(id(8), at(0)), (id(9), at(0))]);
+        let mut roster = Roster { restarted: BTreeSet::from([id(9)]), ..Roster::default() };
+        let facts = Facts::since(at(0), view_with(5, 3, timing()), 4);
+        roster.update(&facts, &Hearing { leavers: &leavers, ..hears_all() }, &[], &mut Outbox::default());
+        assert_eq!(roster.shown.leaving, [id(8)]);
     }
 
     #[test]
