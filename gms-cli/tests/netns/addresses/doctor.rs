@@ -217,6 +217,6 @@ fn a_revoked_certificate_is_named() {
     site.shell(3, "cat ca.pem old/ca.pem >old/both.pem");
     let flags = site.flags().replace(" m.", " old/m.");
     for ca in ["old/both.pem", "old/ca.pem"] {
-        site.expect(3, &format!("doctor {}", flags.replace("ca.pem", ca)), 1, "replacing a CA revokes");
+        site.expect(3, &format!("doctor {}", flags.replace("ca.pem", ca)), 1, "certificates of one CA");
     }
 }
