@@ -161,10 +161,10 @@ pub fn choose_serving(
     gms.choose_serving(view, tags, listed)
 }
 
-/// Returns a stream that reports whatever may change a serving list.
+/// Returns a stream that also reports the leaves that no view shows yet.
 #[cfg(feature = "runtime")]
-pub fn watch_services(gms: &crate::Gms) -> crate::MemberStream {
-    gms.watch_members().keep_last().with_quiet().with_leavers()
+pub fn watch_leavers(gms: &crate::Gms) -> crate::MemberStream {
+    gms.watch_members().keep_last().with_leavers()
 }
 
 /// Whether a member has flapped, and so takes no role from a steady owner yet.

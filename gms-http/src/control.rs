@@ -64,6 +64,10 @@ pub(crate) trait Control: Send + Sync + 'static {
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
         None
     }
+    /// The same without quietness, so this stream is no follower.
+    fn watch_leavers(&self) -> Option<gms_core::MemberStream> {
+        None
+    }
     /// The members of a view that should get requests, given a pool's tags and the follower's last list.
     fn choose_serving(&self, _: Arc<View>, _: &[(String, String)], _: &[u32]) -> Choice {
         Choice::default()
@@ -159,7 +163,11 @@ impl Control for Gms {
     }
 
     fn watch_members(&self) -> Option<gms_core::MemberStream> {
-        Some(gms_core::internal::watch_services(self))
+        self.watch_leavers().map(gms_core::MemberStream::with_quiet)
+    }
+
+    fn watch_leavers(&self) -> Option<gms_core::MemberStream> {
+        Some(gms_core::internal::watch_leavers(self))
     }
 
     fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {

@@ -34,14 +34,15 @@ impl ChangeSignal {
         if let Some(events) = &mut self.events {
             // Events that have already arrived share one wake-up, but a flood must not postpone it.
             while Instant::now() < end + PAUSE
-                && let Ok(next) = timeout_at(end, events.next()).await
+                && let Ok(next) = timeout_at(end, events.read_message()).await
             {
-                let Ok(Some(event)) = next else {
+                let Ok(event) = next else {
                     self.events = None;
                     sleep(PAUSE).await;
                     break;
                 };
-                end = end.min(Instant::now() + if is_minor(&event.kind) { pause } else { Duration::ZERO });
+                let may_wait = event.is_some_and(|it| is_minor(&it.kind));
+                end = end.min(Instant::now() + if may_wait { pause } else { Duration::ZERO });
             }
         } else if let Ok(Ok(events)) = timeout_at(end, client.wake_ups()).await {
             // Return at once: something may have changed before the stream began.

@@ -99,19 +99,28 @@ impl Events {
 
     async fn read(&mut self) -> Result<Option<Event>, ErrorKind> {
         while !self.has_stopped {
-            let Some(Message { id, data }) = self.ready.pop_front() else {
-                self.receive().await?;
-                continue;
-            };
-            self.last_id = id.or_else(|| self.last_id.take());
-            // A message without data only moves the position.
-            if !data.is_empty() {
-                let event: Event = parse(data.as_bytes())?;
-                self.has_stopped = matches!(event.kind, EventKind::Stopped { .. });
+            if let Some(event) = self.read_message().await? {
                 return Ok(Some(event));
             }
         }
         Ok(None)
+    }
+
+    /// Waits for one message, and returns its event. One without data only moves the position, or wakes a watcher.
+    pub(super) async fn read_message(&mut self) -> Result<Option<Event>, ErrorKind> {
+        let Message { id, data } = loop {
+            match self.ready.pop_front() {
+                Some(message) => break message,
+                None => self.receive().await?,
+            }
+        };
+        self.last_id = id.or_else(|| self.last_id.take());
+        if data.is_empty() {
+            return Ok(None);
+        }
+        let event: Event = parse(data.as_bytes())?;
+        self.has_stopped = matches!(event.kind, EventKind::Stopped { .. });
+        Ok(Some(event))
     }
 
     async fn receive(&mut self) -> Result<(), ErrorKind> {

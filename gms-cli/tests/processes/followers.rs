@@ -173,6 +173,26 @@ fn watchers_and_readers_have_their_own_limits() {
 }
 
 #[test]
+fn every_outlet_shows_a_leave_that_no_view_does() {
+    // Without the coordinator, no view can be made for that long.
+    let cluster = Cluster::with_flags(4, "--member-timeout 10s");
+    let join = format!("--join {}", cluster.list(&[0, 1, 2]));
+    let members = [0, 1, 2, 3].map(|n| cluster.run(n, &join));
+    wait_one_view(members.iter());
+    let lost = coordinator(&members);
+    let asked = &members[(lost + 1) % 3];
+    let mut lines = event_stream(asked, "?watcher=true", "");
+    let greeting = lines.find(|line| line.starts_with("id:")).unwrap();
+
+    members[lost].signal(Signal::STOP);
+    members[3].signal(Signal::TERM);
+    // An event would have a new id.
+    assert_eq!(lines.find(|line| line.starts_with("id:")), Some(greeting));
+    assert_has(&asked.http_text("GET /metrics"), &[r#"gms_services{state="leaving"} 1"#]);
+    says(&mut ask(asked, "why m3"), 0, "shutting down");
+}
+
+#[test]
 fn every_outlet_tells_whether_a_member_serves() {
     let dir = tempfile::tempdir().unwrap();
     let check =

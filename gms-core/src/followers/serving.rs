@@ -120,7 +120,7 @@ impl Service {
 
     /// Like [`Self::of`], but also given the sorted members that say that they are `leaving`.
     //= docs/protocol.md#fd-44
-    fn as_heard(member: &Member, quiet: &[MemberId], leaving: &[MemberId]) -> Self {
+    pub fn as_heard(member: &Member, quiet: &[MemberId], leaving: &[MemberId]) -> Self {
         let says_so = leaving.binary_search(&member.id).is_ok();
         if says_so && !member.drains { Self::Leaving } else { Self::of(member, quiet) }
     }

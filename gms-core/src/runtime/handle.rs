@@ -153,8 +153,14 @@ impl Gms {
     /// Returns the metrics of early warnings and health checks. Append them to those of
     /// [`Metrics::of`].
     pub fn quiet_metrics(&self) -> Metrics {
-        let quiet = self.peek_quiet_members();
-        Metrics::of_quiet(self.view().as_deref(), &self.me().id, &quiet, &self.inner.shared.counters)
+        let (list, counters) = (self.member_list(), &self.inner.shared.counters);
+        Metrics::of_quiet(
+            self.view().as_deref(),
+            &self.me().id,
+            list.quiet(),
+            &list.shown().leaving,
+            counters,
+        )
     }
 
     /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].

@@ -76,12 +76,16 @@ impl Metrics {
         view: Option<&View>,
         me: &MemberId,
         quiet: &[MemberId],
+        leaving: &[MemberId],
         counters: &Counters,
     ) -> Self {
         let mut list = List(Vec::new());
         list.one("gms_quiet_members", "Members that are quiet.", count(quiet.len()));
-        let states: Vec<_> =
-            view.into_iter().flat_map(View::records).map(|it| Service::of(it, quiet)).collect();
+        let states: Vec<_> = view
+            .into_iter()
+            .flat_map(View::records)
+            .map(|it| Service::as_heard(it, quiet, leaving))
+            .collect();
         let sample = |state: Service| {
             (
                 <&str>::from(state).to_owned(),

@@ -1,6 +1,7 @@
 //! `GET /v1/events`: events as they happen, as server-sent events.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::stream::{self, StreamExt as _};
+use gms_core::MemberChange;
 use tokio::sync::Semaphore;
 
 use super::call::Call;
@@ -67,19 +69,33 @@ pub(super) async fn follow(call: Call, places: Arc<Places>) -> Result<impl IntoR
         call.head.headers.get("last-event-id").filter(|id| !id.is_empty()).map(event_id).transpose()?;
     let last_id = requested_id.unwrap_or_else(|| call.app.backlog.newest());
     // A new reader first gets an id without data, so that it can resume even before its first event.
-    let greeting = requested_id.is_none().then(|| Event::default().id(last_id.to_string()));
+    let greeting = requested_id.is_none().then(|| position(last_id));
     // Early warnings are optional, so a separate cursor tracks which of them this reader has had.
     let warnings = query.quiet.then(|| call.app.backlog.cursor(requested_id));
-    let start = (call.app, last_id, warnings, guards);
-    let events = stream::unfold(start, |(app, last_id, mut warnings, guards)| async move {
-        let entry = app.backlog.next(last_id, warnings.as_mut()).await?;
-        let event = Event::default().id(entry.id.to_string()).event(&entry.name).data(entry.json());
-        Some((event, (app, entry.id, warnings, guards)))
+    // A leave that no view shows has no event. So a watcher gets its position again, as a cue.
+    let changes = stream::iter(query.watcher.then(|| call.app.control.watch_leavers()).flatten()).flatten();
+    let cues = changes.filter(|change| ready(matches!(change, MemberChange::Updated(_)))).boxed();
+    let start = (call.app, last_id, warnings, cues, guards);
+    let events = stream::unfold(start, |(app, last_id, mut warnings, mut cues, guards)| async move {
+        let (event, id) = tokio::select! {
+            biased;
+            entry = app.backlog.next(last_id, warnings.as_mut()) => {
+                let entry = entry?;
+                (position(entry.id).event(&entry.name).data(entry.json()), entry.id)
+            }
+            Some(_) = cues.next() => (position(last_id), last_id),
+        };
+        Some((event, (app, id, warnings, cues, guards)))
     });
     let stream = stream::iter(greeting).chain(events).map(Ok::<_, Infallible>);
     // Without this header, nginx holds the events back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];
     Ok((unbuffered, Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE))))
+}
+
+/// Returns a message that has only an id.
+fn position(id: u64) -> Event {
+    Event::default().id(id.to_string())
 }
 
 /// Parses `Last-Event-ID`. A bad id is an error, because ignoring it would silently skip events.

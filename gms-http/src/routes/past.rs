@@ -28,8 +28,8 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     let shown = known.shown();
     let held = shown.list.as_ref().and_then(|list| list.by_name(&name));
     let service = match row {
-        Some(row) => Some(Service::of(&row.member, known.quiet())),
-        None => held.map(|member| Service::of(member, &shown.quiet)),
+        Some(row) => Some(Service::as_heard(&row.member, known.quiet(), &shown.leaving)),
+        None => held.map(|member| Service::as_heard(member, &shown.quiet, &shown.leaving)),
     };
     let distrusted = status.members.iter().filter(|row| shown.distrusted.contains(&row.member.id));
     let peers = app.control.peer_report();
