@@ -46,17 +46,23 @@ fn a_kill_is_prompt_after_the_start() {
 #[ignore = "slow, so .ci/run runs it"]
 fn polled_peers_return_with_the_uplink() {
     let balancers = [20, 21];
-    for outage in (4_200..7_200).step_by(600 * stride()) {
-        let mut world = begin(Scenario { member_timeout: T, ..plain(2, 34, 3) });
+    for (seed, outage) in pairs(1..short_or_full(2, 9), (4_200..7_200).step_by(600 * stride())) {
+        let mut world = begin(Scenario { member_timeout: T, ..plain(seed, 34, 3) });
         balancers.iter().for_each(|host| world.follow_list_on(*host));
         world.pass(seconds(1));
         // They still reach the voters, so nobody is removed.
         balancers.iter().for_each(|host| world.cut(*host, 3..15));
         world.pass(millis(outage));
         world.inflict(Fault::Heal);
+        // A request that a heartbeat overtakes is dropped like a lost one, which costs another interval.
+        world.inflict(Fault::Links { link: delayed(millis(1)) });
         world.pass(millis(1_010));
         for host in balancers {
-            assert_eq!([told(host, "Quiet"), told(host, "HeardAgain")], [12; 2], "after {outage} ms");
+            assert_eq!(
+                [told(host, "Quiet"), told(host, "HeardAgain")],
+                [12; 2],
+                "seed {seed}, after {outage} ms"
+            );
         }
     }
 }
