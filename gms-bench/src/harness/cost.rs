@@ -11,6 +11,8 @@ use super::{Failure, nanos};
 pub struct Used {
     /// Nanoseconds of processor time of its threads.
     pub cpu: u64,
+    /// How often its threads have gone to sleep, and so had to be woken.
+    pub wake_ups: u64,
     /// Packets sent by `eth0` in the process's network namespace.
     pub packets: u64,
     /// The size of those packets, including Ethernet headers.
@@ -30,13 +32,17 @@ impl Used {
         };
         let tasks = std::fs::read_dir(format!("/proc/{process}/task"));
         let tasks = tasks.map_err(|error| Failure::fault(format!("a member has ended: {error}")))?;
-        // A thread may end between being listed and being read.
-        let schedstats =
-            tasks.flatten().filter_map(|task| std::fs::read_to_string(task.path().join("schedstat")).ok());
-        let cpu = schedstats.map(|text| first_number(&text)).sum();
+        let (mut cpu, mut wake_ups) = (0, 0);
+        for task in tasks.flatten() {
+            // A thread may end between being listed and being read.
+            let read = |file| std::fs::read_to_string(task.path().join(file)).unwrap_or_default();
+            cpu += first_number(&read("schedstat"));
+            wake_ups += field(&read("status"), "voluntary_ctxt_switches:");
+        }
         let (packets, bytes) = sent(&read("net/dev")?).unwrap_or_default();
         let status = read("status")?;
-        Ok(Self { cpu, packets, bytes, rss: kib(&status, "VmRSS:"), private: kib(&status, "RssAnon:") })
+        let (rss, private) = (field(&status, "VmRSS:"), field(&status, "RssAnon:"));
+        Ok(Self { cpu, wake_ups, packets, bytes, rss, private })
     }
 }
 
@@ -51,8 +57,8 @@ fn sent(text: &str) -> Option<(u64, u64)> {
     Some((*numbers.get(9)?, *numbers.get(8)?))
 }
 
-/// KiB of one kind of memory, from the text of `status`.
-fn kib(text: &str, label: &str) -> u64 {
+/// The number after a label in the text of `status`.
+fn field(text: &str, label: &str) -> u64 {
     text.lines().find_map(|line| line.strip_prefix(label)).map_or(0, first_number)
 }
 
@@ -82,13 +88,14 @@ mod tests {
             eth0:    1046      13    0    0    0     0          0         0     2876      31    0    0    0     0       0          0\n";
         assert_eq!(sent(dev), Some((31, 2876)));
         assert_eq!(sent("lo: 1 2"), None);
-        assert_eq!(kib("Name:\tx\nVmRSS:\t    8704 kB\n", "VmRSS:"), 8704);
+        assert_eq!(field("Name:\tx\nVmRSS:\t    8704 kB\n", "VmRSS:"), 8704);
         assert_eq!(first_number("123456 789 2\n"), 123_456);
     }
 
     #[test]
     fn this_process_has_used_something() {
+        std::thread::sleep(Duration::from_millis(1));
         let used = Used::of(std::process::id()).unwrap();
-        assert!(used.rss > 0 && used.cpu > 0, "{used:?}");
+        assert!(used.rss > 0 && used.cpu > 0 && used.wake_ups > 0, "{used:?}");
     }
 }

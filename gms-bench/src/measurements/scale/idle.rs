@@ -19,6 +19,26 @@ pub(crate) struct Cost {
     pub(crate) private_mib: f64,
 }
 
+/// Measures the CPU time that an event costs one member.
+pub(super) struct CpuMeter {
+    place: usize,
+    begun: u64,
+    cpu: u64,
+}
+
+impl CpuMeter {
+    pub(super) fn start(crowd: &Crowd, place: usize) -> Result<Self, Failure> {
+        Ok(Self { place, begun: now(), cpu: crowd.used(place)?.cpu })
+    }
+
+    /// Returns the seconds used since the start, less what an `idle` member takes in that time.
+    pub(super) fn beyond(&self, idle: Cost, crowd: &Crowd) -> Result<f64, Failure> {
+        let used = seconds(self.cpu, crowd.used(self.place)?.cpu);
+        let idle_share = seconds(self.begun, now()) * idle.cpu_ms / 1e3;
+        Ok((used - idle_share).max(0.0))
+    }
+}
+
 /// Watches a cluster for `time`. Returns the cost of a voter, and that of another member.
 pub(crate) fn measure(crowd: &mut Crowd, time: Duration) -> Result<(Cost, Cost), Failure> {
     let size = crowd.seen.len();

@@ -48,6 +48,7 @@ pub(super) fn markdown(runs: &[Run], tried: usize, patience: Duration, has_evide
     let head =
         ["until all are warned of a freeze or lost host", "most members left unwarned", "false warnings"];
     text += &section(&head, runs.iter().filter(|run| run.system.is_gms()).map(warning_row));
+    text += &section(&["the coordinator's CPU time for a kill"], runs.iter().filter_map(coordinator_row));
     text += &section(&["the bare fan-out beside the idle cluster"], runs.iter().filter_map(beside_row));
     text += &section(&["idle CPU ms/s", "packets sent/s", "bytes sent/s", "private MiB"], cost_rows(runs));
     let head = [
@@ -125,6 +126,11 @@ fn warning_row(run: &Run) -> Row {
     let unwarned = run.warned.iter().map(|it| it.unwarned).max().map(|most| most.to_string());
     let cells = [all, unwarned, Some(run.false_warnings.to_string())];
     (run.members, run.system.to_string(), cells.map(|cell| cell.unwrap_or_else(|| DASH.into())).into())
+}
+
+fn coordinator_row(run: &Run) -> Option<Row> {
+    let times = Spread::of(run.coordinator_cpu_s.clone())?;
+    Some((run.members, run.system.to_string(), vec![median_and_range(times)]))
 }
 
 fn beside_row(run: &Run) -> Option<Row> {

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::crowd::{Crowd, LONER, Plan, SEEDS, Seen, seconds};
 use super::faults::{Fault, Schedule, Step, Target};
 use super::harm::Harm;
-use super::idle::{self, Cost};
+use super::idle::{self, Cost, CpuMeter};
 use super::{Contender, Setup};
 use crate::harness::{self, Failure, Hosts, Spread, nanos, now, phase};
 
@@ -56,6 +56,8 @@ pub(super) struct Run {
     pub(super) fewest_seen: usize,
     /// From each fault until every survivor has removed the victims.
     pub(super) noticed_s: Vec<(Fault, Option<f64>)>,
+    /// The CPU time that the coordinator spent on each kill, beyond an idle voter's.
+    pub(super) coordinator_cpu_s: Vec<f64>,
     /// Why a fault that was asked for has fewer samples, or none.
     pub(super) left_out: Vec<String>,
     pub(super) warned: Vec<Warned>,
@@ -151,6 +153,8 @@ impl Run {
             let heartbeat =
                 crowd.last_heard(victims[0]).unwrap_or_else(|| crowd.estimate_heartbeat(victims[0]));
             crowd.sleep_until(phase::next_moment(heartbeat, nanos(interval), phase, now()))?;
+            let coordinator = target.coordinator.filter(|_| fault == Fault::Kill);
+            let meter = coordinator.map(|place| CpuMeter::start(crowd, place)).transpose()?;
             match fault {
                 Fault::LoseHost => crowd.lose_host()?,
                 Fault::Leave => crowd.end(&victims, Signal::TERM)?,
@@ -159,6 +163,9 @@ impl Run {
             }
             // Reading the reports while the news spreads would take CPU time from the members.
             crowd.watch(QUIET_PER_MEMBER.mul_f64(self.members as f64))?;
+            if let Some((meter, idle)) = meter.zip(self.seed) {
+                self.coordinator_cpu_s.push(meter.beyond(idle, crowd)?);
+            }
             let begun = crowd.lost_at[&victims[0]];
             let last = crowd.last(|seen| {
                 victims.iter().try_fold(0, |last, victim| Some(seen.removed(*victim, begun)?.max(last)))

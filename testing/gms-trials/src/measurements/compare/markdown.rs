@@ -13,10 +13,12 @@ use crate::harness::{DASH, Spread, System, table, time, two_digits};
 
 /// A cost of an idle member: its name and its value.
 type Cost = (&'static str, fn(&Idle) -> Option<f64>);
-pub(super) const COSTS: [Cost; 4] = [
+pub(super) const COSTS: [Cost; 6] = [
     ("CPU ms/s", |idle| Some(idle.cpu_ms)),
+    ("wake-ups/s", |idle| idle.wake_ups),
     ("packets/s", |idle| idle.packets),
     ("bytes/s", |idle| idle.bytes),
+    ("private MiB", |idle| idle.private_mib),
     ("RSS MiB", |idle| Some(idle.rss_mib)),
 ];
 

@@ -252,12 +252,14 @@ fn idle(cluster: &mut Members, manner: &Manner) -> Result<Idle, Failure> {
             before.iter().zip(&after).map(|(before, after)| of(after).saturating_sub(of(before))).sum();
         sum as f64 / seconds / all.len() as f64
     };
-    let rss = after.iter().map(|used| used.rss).max().unwrap_or(0);
+    let most_mib = |of: fn(&Used) -> u64| after.iter().map(of).max().unwrap_or(0) as f64 / 1024.0;
     Ok(Idle {
         cpu_ms: per_second(|used| used.cpu) / 1e6,
+        wake_ups: Some(per_second(|used| used.wake_ups)),
         packets: manner.in_lab.then(|| per_second(|used| used.packets)),
         bytes: manner.in_lab.then(|| per_second(|used| used.bytes)),
-        rss_mib: rss as f64 / 1024.0,
+        rss_mib: most_mib(|used| used.rss),
+        private_mib: Some(most_mib(|used| used.private)),
         false_reports: lost_from_sight(cluster, &all, &all, begun).len(),
     })
 }

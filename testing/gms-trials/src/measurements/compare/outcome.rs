@@ -77,12 +77,18 @@ pub struct Watched {
 pub struct Idle {
     /// Milliseconds of processor time.
     pub cpu_ms: f64,
+    /// How often a thread was woken; `None` in reports before 0.1.11.
+    #[serde(default)]
+    pub wake_ups: Option<f64>,
     /// Packets sent; `None` where members share an interface.
     pub packets: Option<f64>,
     /// Bytes sent, with Ethernet headers.
     pub bytes: Option<f64>,
     /// Resident memory in MiB, of the largest member.
     pub rss_mib: f64,
+    /// The part of that which is no mapped file; `None` in reports before 0.1.11.
+    #[serde(default)]
+    pub private_mib: Option<f64>,
     /// How many times a member dropped another during the measurement.
     pub false_reports: usize,
 }
