@@ -243,7 +243,7 @@ fn new_hosts_wait_beside_one_that_runs_alone() {
             site.lead(host, &format!("{} --state-dir state{host}", site.flags()));
         }
         for host in [2, 3] {
-            site.until_said(host, "lists other voters: 127.0.0.1:7790");
+            site.until_said(host, "is in a cluster whose only voter is");
         }
     });
 }
