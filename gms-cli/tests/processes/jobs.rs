@@ -10,10 +10,23 @@ use crate::support::*;
 /// A host that asks for the job `web`.
 pub(crate) fn host(name: &str, seed: &Member) -> Member {
     let mut command = gms(&["lead", "web", "--name", name, "--bind", "127.0.0.1:0", "--join", &seed.addr]);
-    command.args(["--http", "127.0.0.1:0", "--json", "--log", "error", "--", "sleep", "300"]);
+    // Only a joiner's first update says that its job is a service. The priority shows that a view has that update.
+    command.args([
+        "--priority",
+        "1",
+        "--http",
+        "127.0.0.1:0",
+        "--json",
+        "--log",
+        "error",
+        "--",
+        "sleep",
+        "300",
+    ]);
     let host = Member::spawn(name, command);
     seed.wait_answer("GET /v1/roles/web", |role| {
-        role["state"] == "owned" && role["candidates"].to_string().contains(name)
+        let mut candidates = role["job"]["candidates"].as_array().into_iter().flatten();
+        role["state"] == "owned" && candidates.any(|it| it["name"] == name && it["priority"] == 1)
     });
     host
 }
