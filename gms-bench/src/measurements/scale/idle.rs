@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::crowd::{Crowd, SEEDS, seconds};
-use crate::harness::{Failure, Net, Used, now};
+use crate::harness::{Failure, Net, Used, nanos, now};
 
 /// About this many members are sampled for their cost. Reading all would disturb them.
 const SAMPLE: usize = 40;
@@ -19,7 +19,7 @@ pub(crate) struct Cost {
     pub(crate) private_mib: f64,
 }
 
-/// Measures the CPU time that an event costs one member.
+/// Measures the CPU time of one member.
 pub(super) struct CpuMeter {
     place: usize,
     begun: u64,
@@ -31,11 +31,10 @@ impl CpuMeter {
         Ok(Self { place, begun: now(), cpu: crowd.used(place)?.cpu })
     }
 
-    /// Returns the seconds used since the start, less what an `idle` member takes in that time.
-    pub(super) fn beyond(&self, idle: Cost, crowd: &Crowd) -> Result<f64, Failure> {
-        let used = seconds(self.cpu, crowd.used(self.place)?.cpu);
-        let idle_share = seconds(self.begun, now()) * idle.cpu_ms / 1e3;
-        Ok((used - idle_share).max(0.0))
+    /// Waits until `time` after the start, and returns the seconds used.
+    pub(super) fn read_after(self, crowd: &mut Crowd, time: Duration) -> Result<f64, Failure> {
+        crowd.sleep_until(self.begun + nanos(time))?;
+        Ok(seconds(self.cpu, crowd.used(self.place)?.cpu))
     }
 }
 

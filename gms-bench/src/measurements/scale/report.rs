@@ -129,7 +129,8 @@ fn warning_row(run: &Run) -> Row {
 }
 
 fn coordinator_row(run: &Run) -> Option<Row> {
-    let times = Spread::of(run.coordinator_cpu_s.clone())?;
+    // Noise can exceed a small cluster's work.
+    let times = Spread::of(Vec::from_iter(run.coordinator_cpu_s.iter().map(|it| it.max(0.0))))?;
     Some((run.members, run.system.to_string(), vec![median_and_range(times)]))
 }
 

@@ -56,7 +56,7 @@ pub(super) struct Run {
     pub(super) fewest_seen: usize,
     /// From each fault until every survivor has removed the victims.
     pub(super) noticed_s: Vec<(Fault, Option<f64>)>,
-    /// The CPU time that the coordinator spent on each kill, beyond an idle voter's.
+    /// The CPU time that the coordinator spent on each kill, less that of an equally long time before it.
     pub(super) coordinator_cpu_s: Vec<f64>,
     /// Why a fault that was asked for has fewer samples, or none.
     pub(super) left_out: Vec<String>,
@@ -139,6 +139,9 @@ impl Run {
 
     fn inflict_faults(&mut self, setup: &Setup, crowd: &mut Crowd) -> Result<(), Failure> {
         let interval = setup.args.member_timeout / 5;
+        let quiet = QUIET_PER_MEMBER.mul_f64(self.members as f64);
+        // Heartbeats may come in bursts, so only whole intervals can be compared.
+        let window = interval.mul_f64(quiet.div_duration_f64(interval).ceil());
         let target = Target {
             system: self.system,
             members: self.members,
@@ -150,11 +153,15 @@ impl Run {
         for Step { fault, victims, phase } in schedule.steps {
             // The last fault's traffic ends, and then the victim sends a regular heartbeat.
             crowd.watch(interval * 5 / 4)?;
+            let coordinator = target.coordinator.filter(|_| fault == Fault::Kill);
+            let idle_share = match coordinator {
+                Some(place) => Some((place, CpuMeter::start(crowd, place)?.read_after(crowd, window)?)),
+                None => None,
+            };
             let heartbeat =
                 crowd.last_heard(victims[0]).unwrap_or_else(|| crowd.estimate_heartbeat(victims[0]));
             crowd.sleep_until(phase::next_moment(heartbeat, nanos(interval), phase, now()))?;
-            let coordinator = target.coordinator.filter(|_| fault == Fault::Kill);
-            let meter = coordinator.map(|place| CpuMeter::start(crowd, place)).transpose()?;
+            let meter = idle_share.map(|(place, _)| CpuMeter::start(crowd, place)).transpose()?;
             match fault {
                 Fault::LoseHost => crowd.lose_host()?,
                 Fault::Leave => crowd.end(&victims, Signal::TERM)?,
@@ -162,15 +169,17 @@ impl Run {
                 _ => crowd.end(&victims, Signal::KILL)?,
             }
             // Reading the reports while the news spreads would take CPU time from the members.
-            crowd.watch(QUIET_PER_MEMBER.mul_f64(self.members as f64))?;
-            if let Some((meter, idle)) = meter.zip(self.seed) {
-                self.coordinator_cpu_s.push(meter.beyond(idle, crowd)?);
-            }
+            crowd.watch(quiet)?;
+            let used = meter.map(|it| it.read_after(crowd, window)).transpose()?;
             let begun = crowd.lost_at[&victims[0]];
             let last = crowd.last(|seen| {
                 victims.iter().try_fold(0, |last, victim| Some(seen.removed(*victim, begun)?.max(last)))
             })?;
-            self.noticed_s.push((fault, last.map(|at| seconds(begun, at))));
+            let took = last.map(|at| seconds(begun, at));
+            self.noticed_s.push((fault, took));
+            if took.is_some_and(|it| it < window.as_secs_f64()) {
+                self.coordinator_cpu_s.extend(used.zip(idle_share).map(|(used, (_, idle))| used - idle));
+            }
             if matches!(fault, Fault::Freeze | Fault::LoseHost) && self.system.is_gms() {
                 let survivors = crowd.survivors().map(|place| &crowd.seen[place]);
                 self.warned.push(Warned::of(survivors, victims[0], begun));
