@@ -166,6 +166,8 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
     let has_other_list =
         |heard: &Heard| heard.info.as_ref().is_some_and(|it| !it.seeds.has_names_of(&question.seeds));
     let lists_others = !seeds.iter().any(|seed| seed.is_here) && heard.iter().any(has_other_list);
+    let shows_member = |it: &Heard| it.info.is_some() || matches!(it.failure, Some(SendFailure::Misfit(_)));
+    let finds_nobody = heard.len() == seeds.len() && !heard.iter().any(shows_member);
     let mut heard = heard.into_iter();
     let mut findings = Vec::new();
     let mut up = 0;
@@ -190,8 +192,6 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
         // In a cluster that is only starting, the hosts without a member refuse connections.
         let what = format!("{silent} of {} voters are down or cut off from this host", seeds.len());
         let next = "start their machines, or repair the network or the firewall between them";
-        let wrong_port = (silent == seeds.len()).then(|| wrong_port(here, question)).flatten();
-        let Advice { what, next } = wrong_port.unwrap_or(Advice { what, next: next.into() });
         findings.push(Finding::new(Grade::Problem, "majority", what, next));
     } else if findings.iter().all(|finding| finding.grade != Grade::Problem) {
         // A voter counts itself. Any other member may list any members, so their number means nothing.
@@ -202,6 +202,9 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
         };
         findings.push(Finding::new(Grade::Note, "majority", what, next));
     }
+    if finds_nobody && let Some(Advice { next, .. }) = wrong_port(here, question) {
+        findings.iter_mut().for_each(|finding| finding.next = Some(next.clone()));
+    }
     if seeds.len() == 2 && up > 0 {
         let what = "with two voters, the cluster stops when either fails";
         findings.push(Finding::new(Grade::Note, "seeds", what, "add a third seed on any small host"));
@@ -209,7 +212,7 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
     findings
 }
 
-/// Returns the member's own advice, if a wrong port in `--join` explains why all its hosts are silent.
+/// Returns the member's own advice, if a wrong port in `--join` explains why no member answers.
 fn wrong_port(here: Here<'_>, question: &Question) -> Option<Advice> {
     let own = OwnSettings { address: Some(here.advertised), ..OwnSettings::default() };
     let seeds: Vec<_> = question.seeds.names().iter().map(|it| (it.clone(), SeedAnswer::NoAnswer)).collect();

@@ -53,13 +53,14 @@ fn said(heard: Heard) -> (Grade, String) {
 
 #[test]
 fn silence_at_the_http_port_is_not_blamed_on_the_network() {
-    let step = |at: &str| {
-        let silent = Heard { failure: Some(SendFailure::TimedOut), ..Heard::default() };
-        let problem = judge(at, at, silent).into_iter().find(|it| it.grade == Grade::Problem);
-        problem.unwrap().next.unwrap()
+    let steps = |at: &str, failure| {
+        let findings = judge(at, at, Heard { failure: Some(failure), ..Heard::default() });
+        Vec::from_iter(findings.into_iter().filter_map(|it| it.next))
     };
-    assert_eq!(step("10.0.0.2:7780"), "write port 7790 in --join, because 7780 is the port of the HTTP API");
-    assert!(step("10.0.0.2:7790").contains("repair the network"));
+    let right = "write port 7790 in --join, because 7780 is the port of the HTTP API";
+    assert_eq!(steps("10.0.0.2:7780", SendFailure::TimedOut), [right; 2]);
+    assert_eq!(steps("10.0.0.2:7780", SendFailure::Refused), [right; 2]);
+    assert!(steps("10.0.0.2:7790", SendFailure::TimedOut)[1].contains("repair the network"));
 }
 
 #[test]
