@@ -18,7 +18,7 @@ mod roster;
 mod story;
 mod turnover;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use gms_api::convert::{MISSED_FOR, Removals};
@@ -350,7 +350,9 @@ impl Memory {
         }
         self.count(&view.brief.at);
         let view = Arc::new(view);
-        for name in view.brief.changes.joined.iter().chain(view.brief.changes.departed()) {
+        let changes = &view.brief.changes;
+        // A restarted member can depart and join in one view.
+        for name in BTreeSet::from_iter(changes.joined.iter().chain(changes.departed())) {
             push(&mut self.story(name).changes, &view, CHANGES_MAX);
         }
         self.keep_view(view);

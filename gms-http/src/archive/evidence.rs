@@ -83,6 +83,7 @@ fn result(evidence: &Evidence) -> String {
             format!("a new connection was {outcome}")
         }
         Some(Connection::Sick) => String::from("it reported a hang"),
+        Some(Connection::Replaced) => String::from("a new process answered at its address"),
         Some(outcome) => format!("a new connection {outcome}"),
         None => String::from("a new connection was still pending"),
     };

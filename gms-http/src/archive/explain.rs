@@ -226,7 +226,8 @@ fn ended_how(name: &str, event: &Event, now: Now<'_>) -> Words {
             let firewall = "If the process was still running, a firewall refused connections in its name: \
                             make it drop packets instead.";
             let text = format!("it was removed {ago} ago, because its process ended");
-            Words::new(text, [look_at_log(name), firewall.into()])
+            let is_replaced = evidence.connection == Some(Connection::Replaced);
+            Words::new(text, [look_at_log(name)].into_iter().chain((!is_replaced).then(|| firewall.into())))
         }
         // A member learns of its own removal only later.
         Some(evidence) if name == me => {

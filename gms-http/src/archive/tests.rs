@@ -83,6 +83,22 @@ fn a_removal_is_a_story_with_times() {
 }
 
 #[test]
+fn a_view_that_replaces_a_member_is_told_once() {
+    let view = json!({
+        "view": 4, "coordinator": "a", "members": ["a", "b", "c"], "joined": ["c"], "crashed": ["c"],
+        "removals": [{ "member": "c", "evidence": evidence("gone", "another incarnation answered") }],
+    });
+    let replacement = event(10, "view_installed", view);
+    let (_, lines) = told(&archive(&[replacement]), "c", Some(4));
+    let count = |text| lines.iter().filter(|line| line.contains(text)).count();
+    assert_eq!(
+        [count("c was removed"), count(": a new process answered at its address")],
+        [1, 1],
+        "{lines:#?}"
+    );
+}
+
+#[test]
 fn status_gets_old_views_only_for_missing_voters() {
     let join = |view: u32| event(view, "view_installed", json!({ "view": view, "joined": ["d"] }));
     let archive = archive(&[join(3), removal(4), join(5), join(6), join(7)]);
