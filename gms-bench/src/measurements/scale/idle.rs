@@ -32,7 +32,7 @@ impl CpuMeter {
     }
 
     /// Waits until `time` after the start, and returns the seconds used.
-    pub(super) fn read_after(self, crowd: &mut Crowd, time: Duration) -> Result<f64, Failure> {
+    pub(super) fn read_after(self, crowd: &Crowd, time: Duration) -> Result<f64, Failure> {
         crowd.sleep_until(self.begun + nanos(time))?;
         Ok(seconds(self.cpu, crowd.used(self.place)?.cpu))
     }
