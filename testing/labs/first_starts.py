@@ -160,9 +160,7 @@ only_others = partial(Row, OTHERS, 2, "a voter lists itself too", "123", ("123",
 sole_voter = partial(
     Row, {1: "1", 2: "123", 3: "123"}, 2, "only voter is 10.0.0.1", offers=("123", "1"), founders=1
 )
-early_guest = partial(
-    Row, {2: "123", 3: "123", 4: "1"}, 4, "or put a running member into --join", founders=2
-)
+early_guest = partial(Row, {2: "123", 3: "123", 4: "1"}, 4, "or put a running member into --join", founders=2)
 ROWS = {
     "only_others": only_others("123"),
     "only_others_backwards": only_others("321", flags="--state-dir {}.state"),
