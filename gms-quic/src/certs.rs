@@ -9,6 +9,7 @@ use rcgen::{
 use thiserror::Error;
 use time::OffsetDateTime;
 
+use crate::curves;
 use crate::naming::certificate_name;
 
 /// New certificates are backdated this much, so that machines with slow clocks accept them.
@@ -95,7 +96,7 @@ pub fn authority(name: &str, validity: Validity) -> Result<Pem, CertsError> {
     let mut params = params(name, validity, Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = KeyPair::generate().map_err(|error| refused(&error))?;
+    let key = curves::new_key().map_err(|error| refused(&error))?;
     let cert = params.self_signed(&key).map_err(|error| refused(&error))?;
     Ok(Pem { cert: cert.pem(), key: key.serialize_pem() })
 }
@@ -133,7 +134,7 @@ pub fn member_with_hosts(
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().map_err(|error| refused(&error))?;
+    let key = curves::new_key().map_err(|error| refused(&error))?;
     let cert = params.signed_by(&key, &issuer).map_err(|error| refused(&error))?;
     Ok(Pem { cert: cert.pem(), key: key.serialize_pem() })
 }
@@ -154,6 +155,16 @@ fn refused(error: &rcgen::Error) -> CertsError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_keys_use_the_curve_p256() {
+        let validity = Validity::for_next(Duration::from_secs(60));
+        let ca = authority("ca", validity).unwrap();
+        let member = member(&ca, "shop", "h1", validity).unwrap();
+        for pem in [ca, member] {
+            assert_eq!(KeyPair::from_pem(&pem.key).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
+    }
 
     #[test]
     fn a_time_beyond_the_last_date_ends_with_it() {

@@ -13,6 +13,7 @@ use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
+use crate::curves;
 use crate::dates;
 use crate::expiry::CertificateInfo;
 use crate::files;
@@ -94,10 +95,12 @@ impl Identity {
 fn self_signed(cluster: &str) -> Result<Material, TlsError> {
     let failed = |error: rcgen::Error| TlsError::Library(error.to_string());
     let name = naming::certificate_name(cluster);
-    let made = rcgen::generate_simple_self_signed(vec![name]).map_err(failed)?;
+    let key = curves::new_key().map_err(failed)?;
+    let params = rcgen::CertificateParams::new([name]).map_err(failed)?;
+    let cert = params.self_signed(&key).map_err(failed)?;
     Ok(Material {
-        chain: vec![made.cert.der().clone()],
-        key: PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into(),
+        chain: vec![cert.der().clone()],
+        key: PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
         credentials: None,
         trust: None,
         listed: None,

@@ -61,6 +61,7 @@ mod charge;
 mod check;
 mod congestion;
 mod connections;
+mod curves;
 mod end;
 mod error;
 mod error_queue;

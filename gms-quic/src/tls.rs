@@ -17,6 +17,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 
 use crate::congestion;
+use crate::curves;
 use crate::expiry::CertificateInfo;
 use crate::identity::{Identity, Material};
 use crate::limits::{
@@ -115,7 +116,7 @@ pub(crate) fn prepare(
     idle: Duration,
     before: Option<&Credentials>,
 ) -> Result<(Tls, Keys), TlsError> {
-    let provider = Arc::new(gms_x509::provider());
+    let provider = Arc::new(curves::provider());
     let material = identity.load(cluster, &provider, before)?;
     for note in &material.notes {
         tracing::warn!(target: "gms::quic", "{note}");
@@ -241,4 +242,53 @@ fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
         .datagram_send_buffer_size(DATAGRAM_BUFFER)
         .allow_spin(false);
     config
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+    use rustls::{ClientConnection, Connection, HandshakeKind, NamedGroup, ServerConnection};
+
+    use super::*;
+
+    /// Returns the client, after one round trip.
+    fn greet(client: CryptoProvider, server: CryptoProvider) -> Connection {
+        let (client, server) = (Arc::new(client), Arc::new(server));
+        let material = Identity::SelfSigned.load("shop", &server, None).unwrap();
+        let client = client_config(&material, naming::link_protocol("shop"), &client).unwrap();
+        let server = server_config(&material, "shop", &server).unwrap();
+        let name = naming::certificate_name("shop").try_into().unwrap();
+        let mut client = Connection::from(ClientConnection::new(Arc::new(client), name).unwrap());
+        let mut server = Connection::from(ServerConnection::new(Arc::new(server)).unwrap());
+        deliver(&mut client, &mut server);
+        deliver(&mut server, &mut client);
+        client
+    }
+
+    fn deliver(from: &mut Connection, to: &mut Connection) {
+        while from.wants_write() {
+            let mut bytes = Vec::new();
+            from.write_tls(&mut bytes).unwrap();
+            to.read_tls(&mut bytes.as_slice()).unwrap();
+            to.process_new_packets().unwrap();
+        }
+    }
+
+    #[test]
+    fn a_handshake_takes_one_round_trip_with_x25519_also_beside_older_releases() {
+        let older =
+            || CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..gms_x509::provider() };
+        let ours = curves::provider;
+        for client in [greet(ours(), ours()), greet(older(), ours()), greet(ours(), older())] {
+            assert_eq!(client.handshake_kind(), Some(HandshakeKind::Full));
+            assert_eq!(client.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519);
+        }
+    }
+
+    #[test]
+    fn a_throwaway_key_uses_the_curve_p256() {
+        let material = Identity::SelfSigned.load("shop", &Arc::new(curves::provider()), None).unwrap();
+        let key = rcgen::KeyPair::try_from(&material.key).unwrap();
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
 }
