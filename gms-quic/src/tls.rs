@@ -274,8 +274,10 @@ mod tests {
         }
     }
 
+    //= docs/protocol.md#wr-6
     #[test]
     fn a_handshake_takes_one_round_trip_with_x25519_also_beside_older_releases() {
+        // Releases up to 0.1.10 have this list. Here it runs on the current rustls.
         let older =
             || CryptoProvider { kx_groups: vec![X25519, SECP256R1, SECP384R1], ..gms_x509::provider() };
         let ours = curves::provider;

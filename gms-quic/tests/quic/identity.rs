@@ -32,6 +32,27 @@ async fn members_of_one_ca_and_one_cluster_talk() {
 
 //= docs/protocol.md#wr-6
 #[gms_lab::test]
+async fn certificates_may_use_a_curve_that_the_key_exchange_lacks() {
+    let new_key = || rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "CA of a test");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let issuer = rcgen::CertifiedIssuer::self_signed(params, new_key()).unwrap();
+    let ca = certs::Pem { cert: issuer.pem(), key: issuer.key().serialize_pem() };
+    let params = rcgen::CertificateParams::new([gms_quic::certificate_name(CLUSTER)]).unwrap();
+    let key = new_key();
+    let cert = params.signed_by(&key, &issuer).unwrap();
+    let member = certs::Pem { cert: cert.pem(), key: key.serialize_pem() };
+
+    let dir = tempfile::tempdir().unwrap();
+    let one = bind(write(dir.path(), &member, &ca)).await.unwrap();
+    let two = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
+    works_with(&one, &two).await;
+    works_with(&two, &one).await;
+}
+
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
 async fn members_over_udp_and_over_quic_tell_each_other_so() {
     let quic = open().await;
     let udp = gms_udp::UdpTransport::bind("127.0.0.1:0").await.unwrap();
