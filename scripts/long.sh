@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray balancer large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray balancer large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -176,12 +176,28 @@ replicas() {
     python_step 20m "replicas: all" env JOINS=80 testing/labs/replicas.py "$gms"
 }
 
-# Second clusters, and members only. Beside the part above, they would starve its members on two slow cores.
+# Second clusters. Beside the part above, they would starve its members on two slow cores.
 reunions() {
     is_root || { not_here "reunions: all" "needs root" && return; }
     compile
+    released 0.1.6
+    python_step 20m "reunions: all" env AT_ONCE=5 testing/labs/reunions.py "$gms"
+}
+
+# The same with each release. Six such clusters over QUIC overload two cores, and then lose their leases.
+mixed_reunions() {
+    is_root || { not_here "mixed_reunions: all" "needs root" && return; }
+    compile
     released_since 0.1.6
-    python_step 20m "reunions: all" env AT_ONCE=6 testing/labs/reunions.py "$gms"
+    python_step 20m "mixed_reunions: all" env AT_ONCE=3 testing/labs/mixed_reunions.py "$gms"
+}
+
+# Under overload, a listed address seems dead, and the others rightly found clusters of their own (rp-30).
+members_only() {
+    is_root || { not_here "members_only: all" "needs root" && return; }
+    compile
+    released_since 0.1.7
+    python_step 20m "members_only: all" env AT_ONCE=3 testing/labs/members_only.py "$gms"
 }
 
 # Each half-right --join, rolled out to a running cluster.

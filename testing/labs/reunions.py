@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Gives replicas a second cluster or a chance to start one, and takes clusters with --members-only apart.
+"""Gives replicas a second cluster, or a chance to start one.
 
 Usage: testing/labs/reunions.py GMS [SCENARIO...]    Needs root, iproute2, nftables and libfaketime.
 
-Each scenario runs over UDP and QUIC, with the judge and the variables of replicas.py. Two owners are excused
-only while a scenario has two clusters. Some need GMS_RELEASED_0_1_6, or the same for a later release.
+Some scenarios need GMS_RELEASED_0_1_6. reunion_lab.py says how each one is judged.
 """
 
 from __future__ import annotations
@@ -13,54 +12,32 @@ import json
 import math
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 from subprocess import Popen
 from typing import Any
 
-import released
 from lab import sh, until
-from replica_lab import Lab, Replica, T, names, spawn
-from replicas import DISK, LAG, TRUST, main, one_turn, use_quic
+from replica_lab import Lab, Replica, T, spawn
+from replicas import DISK, LAG, TRUST, main, one_turn
+from reunion_lab import (
+    SCENARIOS,
+    Side,
+    cluster_id,
+    found_beside,
+    one_owner,
+    restart,
+    reunions,
+    reunite,
+    scenario,
+    split,
+    two_sites,
+)
 
-Side = list[Replica]
-Play = Callable[..., None]
 FAST_CLOCK = (
     "env LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME=+60"
 )
-SCENARIOS: dict[str, Callable[[Lab], None]] = {}
-
-
-def scenario(*variants: str) -> Callable[[Play], None]:
-    """Registers a function for each transport and variant. It gets the variant as its second argument."""
-
-    def run(play: Play, variant: list[str], transport: str, lab: Lab) -> None:
-        if transport == "quic":
-            use_quic(lab, "shop")
-        lab.security += " --cluster shop"
-        lab.flags = DISK
-        play(lab, *variant)
-
-    def register(play: Play) -> None:
-        for variant in [[it] for it in variants] or [[]]:
-            for transport in "udp", "quic":
-                SCENARIOS["_".join([play.__name__, *variant, transport])] = partial(
-                    run, play, variant, transport
-                )
-
-    return register
-
-
-def cluster_id(side: Side) -> str:
-    [only] = {it.get("view")["cluster_id"] for it in side}
-    return str(only)
-
-
-def reunions(replica: Replica) -> int:
-    metrics = sh(f"curl -sf --unix-socket {replica}.sock http://localhost/metrics")
-    return sum(map(int, re.findall(r"^gms_reunions_total\S* (\d+)", metrics, re.MULTILINE)))
 
 
 def stamp(replica: Replica) -> int:
@@ -71,78 +48,12 @@ def progress(replica: Replica) -> dict[str, Any]:
     return (replica.get("roles/tick").get("job") or {}).get("progress") or {}
 
 
-def restart(lab: Lab, old: Side, gms: str = "gms") -> Side:
-    return [lab.start(name=it.name, host=it.host, gms=gms) for it in old]
-
-
-def follow(replica: Replica, flags: str = "") -> Callable[[], list[set[str]]]:
-    """Starts a follower. The result returns the names in each list that it has got."""
-    spawn(f"{replica}.follower", f"gms members --watch --json {flags} {replica.at}")
-
-    def lists() -> list[set[str]]:
-        lines = Path(f"{replica}.follower.log").read_text().split("\n")[:-1]
-        return [{member["name"] for member in json.loads(line)} for line in lines if line.startswith("[")]
-
-    until("the follower", lists)
-    return lists
-
-
 @contextmanager
 def read_only(replicas: Side, file: str) -> Iterator[None]:
     """Keeps these from storing a file, which holds the protocol at that step. `.` stands for all files."""
     sh("".join(f"mount --bind -o ro {it}.state/{file} {it}.state/{file}\n" for it in replicas))
     yield
     sh("".join(f"umount --lazy {it}.state/{file}\n" for it in replicas))
-
-
-def found_beside(lab: Lab, side: Side) -> Side:
-    """Bootstraps these replicas, whatever else works, and waits for their owner."""
-    until(
-        "a side without a lease",
-        lambda: all(it.get("view").get("state", "member") != "member" for it in side),
-    )
-    lab.split_until = math.inf
-    assert json.loads(sh(f"gms bootstrap --json {side[0].at} 2>>steps"))["founded"]
-    lab.settle(min(len(side), 3), without=lab.besides(*side))
-    until("its owner", lambda: lab.owner() in side)
-    return side
-
-
-def split(lab: Lab) -> tuple[Side, Side]:
-    """Makes an older and a younger cluster out of six replicas. The younger gets one of the voters."""
-    voters = lab.found(6 - len(lab.live))
-    lab.cut(*(younger := [voters[-1], *lab.besides(*voters)[-2:]]))
-    lab.settle(without=younger)
-    found_beside(lab, younger)
-    until("two owners", lambda: lab.turns() and lab.refused_at)
-    return lab.besides(*younger), younger
-
-
-def one_owner(lab: Lab, limit: int = 6) -> None:
-    """Heals. Within `limit` T, one owner must work alone, with a larger token than any before."""
-    healed, before = time.time(), lab.turns()[-1].token
-    lab.split_until = healed + limit * T
-    lab.heal()
-    until("a larger token", lambda: lab.turns()[-1].token > before)
-    lab.settle()
-    whole = time.time() - healed
-    # A second lift, or an owner that goes on, shows only later.
-    lab.holds("an owner", lab.owner, max(lab.split_until - time.time(), 0) + 2 * T)
-    took = max(lab.turns()[-1].first, lab.refused_at) - healed
-    print(f"one owner after {took / T:.1f} T, and one view after {whole / T:.1f} T")
-    assert took <= limit * T, lab.turns()
-
-
-def reunite(lab: Lab, oldest: Side, *others: Side, limit: int = 6) -> None:
-    """The oldest cluster must remain, all must report the reunion, and no follower may lose a member."""
-    winner, followers = cluster_id(oldest), [follow(side[-1]) for side in (oldest, *others)]
-    one_owner(lab, limit)
-    assert cluster_id(lab.live) == winner
-    until("the followers", lambda: all(lists()[-1] == set(names(lab.live)) for lists in followers))
-    for shown in (lists() for lists in followers):
-        assert all(old <= new for old, new in zip(shown, shown[1:])), shown
-    for side in oldest, *others:
-        assert any(reunions(it) and "'reunited'" in str(it.get("history?events=500")) for it in side), side
 
 
 def stay_apart(lab: Lab, older: Side, younger: Side) -> None:
@@ -203,14 +114,6 @@ def three_clusters(lab: Lab) -> None:
     lab.cut(*spares[:3])
     lab.cut(spares[3], side="cut2")
     reunite(lab, oldest, found_beside(lab, spares[:3]), found_beside(lab, spares[3:]), limit=8)
-
-
-def two_sites(lab: Lab, finder: str, first: str = "gms", second: str = "gms") -> tuple[Side, Side]:
-    """Each site's DNS lists its own replicas. That of `finder` also has one address of the other."""
-    lab.dns.private = {host: [1, 2, 3] + [6] * (finder != "younger") for host in (1, 2, 3)}
-    lab.dns.private |= {host: [4, 5, 6] + [3] * (finder != "older") for host in (4, 5, 6)}
-    lab.cut(*(older := found_beside(lab, [lab.start(gms=first) for _ in range(3)])))
-    return older, found_beside(lab, [lab.start(gms=second) for _ in range(3)])
 
 
 @scenario("older", "younger")
@@ -488,33 +391,6 @@ def loser_returns(lab: Lab, how: str) -> None:
     assert cluster_id(lab.live) == winner
 
 
-@scenario(*(f"{which}_{it}" for it in released.since("0.1.7") for which in ("older", "younger")))
-def mixed_with_release(lab: Lab, variant: str) -> None:
-    """One cluster runs a release. They reunite, and this build then resumes from all directories."""
-    which, version = variant.split("_")
-    lab.flags += " --reunite always"
-    programs = (f"bin/gms-{version}", "gms") if which == "older" else ("gms", f"bin/gms-{version}")
-    reunite(lab, *two_sites(lab, "both", *programs))
-    lab.lose(*(everyone := list(lab.live)))
-    restart(lab, everyone)
-    lab.settle()
-
-
-@scenario(*released.since("0.1.6"))
-def released_after_lift(lab: Lab, version: str) -> None:
-    """The release joins and takes the service. Then all replicas go back to it, with their directories."""
-    reunite(lab, *split(lab))
-    winner, joiner = cluster_id(lab.live), lab.start(gms=f"bin/gms-{version}")
-    lab.settle()
-    lab.move_to(joiner)
-    with one_turn(lab):
-        for it in lab.besides(joiner):
-            lab.stop(it)
-            restart(lab, [it], f"bin/gms-{version}")
-            lab.settle()
-    assert cluster_id(lab.live) == winner
-
-
 @scenario("token", "nothing")
 def lone_stamp_beside(lab: Lab, stored: str) -> None:
     """A and B resume with fast clocks, and B stores no list. A returns later, on B's side of a cut."""
@@ -613,149 +489,5 @@ def cloned_spare(lab: Lab) -> None:
         lab.settle()
 
 
-def members_only(lab: Lab, count: int) -> Side:
-    """Starts such a cluster without any command, and returns its voters."""
-    lab.flags, lab.has_service = "--members-only", False
-    lab.add(count)
-    return lab.settle()
-
-
-@contextmanager
-def lists_return(lab: Lab, limit: int) -> Iterator[None]:
-    """Within `limit` T of the block's end, the follower of each survivor must have the true list."""
-    followers = {it: follow(it) for it in lab.live}
-    yield
-    began, truth = time.time(), set(names(lab.live))
-    until("true lists", lambda: all(followers[it]()[-1] == truth for it in lab.live))
-    print(f"true lists after {(time.time() - began) / T:.1f} T")
-    assert time.time() - began < limit * T
-    lab.settle(min(len(truth), 3))
-
-
-@scenario()
-def members_only_start(lab: Lab) -> None:
-    """The cluster refuses all work, and an ordinary replica stays out."""
-    members_only(lab, 5)
-    for it in lab.live[0], lab.live[-1]:
-        sh(f"gms wait --ready --members 5 {it.at}")
-        for command in "lock", "lead", "lead --schedule @hourly":
-            refusal = sh(f"! gms {command} work {it.at} -- touch ran 2>&1")
-            assert "members-only" in refusal and not Path("ran").exists(), refusal
-    lab.flags = ""
-    lab.wait_outside([ordinary := lab.start()])
-    lab.kill(ordinary)
-
-
-@scenario("all", "one", "unresolved")
-def members_only_lists(lab: Lab, listed: str) -> None:
-    """Neither a joint start nor a restart founds a second cluster, or keeps Prometheus waiting."""
-    hosts = [f"10.0.0.{it}" for it in range(1, 6)]
-    lab.join = "any:" + ",".join({"all": hosts, "one": hosts[-1:], "unresolved": [*hosts, "gone"]}[listed])
-    for host in range(1, 6):
-        lab.prepare(host)
-    members_only(lab, 5)
-    began = time.monotonic()
-    until("whole lists", lambda: not any(it.get("view").get("partial") for it in lab.live))
-    assert time.monotonic() - began < 6 * T
-    for place in -1, 0:
-        assert not any(map(reunions, lab.live))
-        lab.stop(old := lab.live[place])
-        restart(lab, [old])
-        lab.settle()
-    assert not any(map(reunions, lab.live))
-
-
-@scenario("most", "few")
-def members_only_survivors(lab: Lab, survivors: str) -> None:
-    """All voters die. If few members survive, their followers keep the silent ones for 12 T."""
-    voters = members_only(lab, 7 if survivors == "most" else 6)
-    with lists_return(lab, 6 if survivors == "most" else 12 + 6):
-        (lab.kill if survivors == "most" else lab.lose)(*voters)
-
-
-@scenario()
-def members_only_news(lab: Lab) -> None:
-    """Five of eight hosts vanish. An arrival, a kill and a drain pass while those are held."""
-    voters = members_only(lab, 8)
-    watcher, killed, drained, *spares = lab.besides(*voters)
-    serving, everyone, first = follow(watcher, "--serving"), follow(drained), set(names(lab.live))
-    lab.lose(*voters, *spares)
-    newcomer = lab.start(host=9)
-    until("the arrival", lambda: serving()[-1] == set(names(lab.live)))
-    lab.kill(killed)
-    until("the kill", lambda: everyone()[-1] == (first | {newcomer.name}) - {killed.name})
-    sh(f"gms wait --ready {drained.at}; gms drain {drained.at}")
-    until("the drain", lambda: serving()[-1] == {watcher.name, newcomer.name})
-    assert set(names(voters)) < everyone()[-1], everyone()
-
-
-@scenario("voters", "spares")
-def members_only_cut_off(lab: Lab, which: str) -> None:
-    """Each side gets its own list. The smaller side has all voters, or none."""
-    voters = members_only(lab, 7)
-    few = voters if which == "voters" else lab.besides(*voters)[:3]
-    with lists_return(lab, 6):
-        lab.cut(*few)
-        lab.settle(without=few)
-        lab.settle(without=lab.besides(*few))
-        lab.heal()
-
-
-@scenario(*released.since("0.1.7"))
-def members_only_with_release(lab: Lab, version: str) -> None:
-    """Replicas of a release join, make their own list behind a cut, and return."""
-    members_only(lab, 3)
-    old = [lab.start(gms=f"bin/gms-{version}") for _ in range(4)]
-    lab.settle()
-    with lists_return(lab, 6):
-        lab.cut(*old)
-        lab.settle(without=old)
-        lab.settle(without=lab.besides(*old))
-        lab.heal()
-
-
-@scenario()
-def members_only_new_timing_with_release(lab: Lab) -> None:
-    """A cluster of 0.1.7 admits members with another timing, and keeps its own until the last one goes."""
-
-    def timings() -> set[str]:
-        return {it.get("view")["timing"]["crash_detection"] for it in lab.live}
-
-    lab.flags, lab.has_service = "--members-only", False
-    old = [lab.start(gms="bin/gms-0.1.7") for _ in range(3)]
-    lab.settle()
-    for it in old:
-        lab.start("--crash-detection strict")
-        lab.settle()
-        lab.holds("the old timing", lambda: timings() == {"fast"}, 4 * T)
-        lab.stop(it)
-    until("the new timing", lambda: timings() == {"strict"})
-    lab.start(gms="bin/gms-0.1.7")
-    lab.settle()
-
-
-@scenario()
-def members_only_balancer(lab: Lab) -> None:
-    """Behind each cut, a newcomer founds a cluster beside the balancer."""
-    members_only(lab, 5)
-    backends, balancer = set(names(lab.live)), lab.start("--voters 0")
-    lab.settle()
-    lists = follow(balancer)
-    for _ in range(3):
-        sh("nft add element bridge lab cut '{ 10.0.0.7 }'")
-        lab.cut(balancer)
-        newcomer = lab.start(host=7)
-        lab.holds("all backends", lambda: backends < lists()[-1], 10 * T)
-        assert newcomer.get("view")["state"] == "member"
-        lab.heal()
-        lab.settle()
-        lab.stop(newcomer)
-    until("the true list", lambda: lists()[-1] == set(names(lab.live)))
-    assert all(backends < it for it in lists()), lists()
-
-
 if __name__ == "__main__":
-    patterns = {it: f"_{it}_" for it in released.since("0.1.6")}
-    patterns["0.1.6"] += "|released_in"
-    patterns["0.1.7"] += "|timing_with"
-    main(__doc__, SCENARIOS, patterns)
+    main(__doc__, SCENARIOS, {"0.1.6": "_0.1.6_|released_in"})
