@@ -62,8 +62,8 @@ impl fmt::Display for StopReason {
         f.write_str(match self {
             Self::Left => "left the cluster",
             Self::LeaveTimedOut => {
-                "left without an answer: no view without this member was decided in time, so the others remove it as \
-                 silent; a longer leave timeout waits longer"
+                "left without an answer: no view without this member was decided in time, so the others may remove it \
+                 as failed; a longer leave timeout waits longer"
             }
             Self::JoinFailed(failure) => return failure.fmt(f),
             Self::Excluded | Self::LetGo => {

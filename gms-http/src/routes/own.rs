@@ -33,7 +33,7 @@ pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
         StopReason::Left => Ok(convert::left()),
         StopReason::LeaveTimedOut => Err(Problem::new(
             StatusCode::GATEWAY_TIMEOUT,
-            "no view without this member was decided in time: it ends, and the others remove it as silent",
+            "no view without this member was decided in time: it ends, and the others may remove it as failed",
         )),
         other => Err(Problem::conflict(format!(
             "the member stopped for another reason: {}",
