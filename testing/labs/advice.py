@@ -249,7 +249,8 @@ def http_port(site: Site) -> Cure:
     site.start(*HOSTS)
 
     def cure(status: str) -> None:
-        site.lab.join = site.lab.join.replace("7780", step(r"write port (\d+) in --join", status)[1])
+        port = step(r"own port \((\d+) by default\) in --join", status)[1]
+        site.lab.join = site.lab.join.replace("7780", port)
         site.start(*HOSTS)
 
     return cure

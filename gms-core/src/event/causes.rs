@@ -195,7 +195,7 @@ impl JoinCause {
         if addresses::is_stuck_on_loopback(address, seeds) {
             return Some(Self::OnLoopback(address));
         }
-        if let Some(wrong) = WrongPort::find(address, seeds) {
+        if let Some(wrong) = WrongPort::find(address.port(), seeds) {
             return Some(Self::WrongPort(wrong));
         }
         // A replica that finds nobody also asks on streams alone, to get past a load balancer.

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 
 use crate::event::SeedAnswer::{self, Coordinator, Isolated, NotInCluster, Refused, ThisProcess, Unresolved};
-use crate::seeds::SeedName;
+use crate::seeds::{DEFAULT_PORT, SeedName};
 
 use super::Advice;
 
@@ -106,14 +106,11 @@ fn has_found_any(seeds: &[(SeedName, SeedAnswer)]) -> bool {
 pub struct WrongPort {
     own: u16,
     listed: u16,
-    /// Whether the voters may have the joiner's port.
-    may_be_theirs: bool,
 }
 
 impl WrongPort {
     /// Reports it only if the listed port is the HTTP API's, or if other hosts all refuse it.
-    pub(super) fn find(address: SocketAddr, seeds: &[(SeedName, SeedAnswer)]) -> Option<Self> {
-        let own = address.port();
+    pub(super) fn find(own: u16, seeds: &[(SeedName, SeedAnswer)]) -> Option<Self> {
         let listed = seeds.first()?.0.host_and_port().1;
         let has_one_port = seeds.iter().all(|(seed, _)| seed.host_and_port().1 == listed);
         if has_found_any(seeds) || listed == own || !has_one_port {
@@ -122,17 +119,14 @@ impl WrongPort {
         let all_refuse = seeds.iter().all(|(seed, answer)| *answer == Refused && !seed.is_loopback());
         // A port that the kernel has picked can't be the one that `--join` should name.
         let is_chosen = own < FIRST_EPHEMERAL_PORT;
-        // On the same host, its own port would make the joiner a voter of a second cluster.
-        let is_here =
-            |seed: &SeedName| seed.is_loopback() || seed.address().is_some_and(|it| it.ip() == address.ip());
-        let may_be_theirs = is_chosen && !seeds.iter().any(|(seed, _)| is_here(seed));
-        (listed == HTTP_PORT || (is_chosen && all_refuse)).then_some(Self { own, listed, may_be_theirs })
+        (listed == HTTP_PORT || (is_chosen && all_refuse)).then_some(Self { own, listed })
     }
 
     pub(super) fn advice(self) -> Advice {
-        let Self { own, listed, may_be_theirs } = self;
+        let Self { own, listed } = self;
         let next = if listed == HTTP_PORT {
-            let right = if may_be_theirs { format!("port {own}") } else { "the voters' own port".into() };
+            // On a voter's host, the joiner's own port would make it the voter of a second cluster.
+            let right = format!("the voters' own port ({DEFAULT_PORT} by default)");
             format!("write {right} in --join, because {HTTP_PORT} is the port of the HTTP API")
         } else {
             format!("write port {own} in --join, or start the voters with port {listed} in --bind")
@@ -151,17 +145,17 @@ mod tests {
     #[test]
     fn only_a_chosen_port_is_advised_for_join() {
         let seeds = [(SeedName::parse("10.0.0.1").unwrap(), Refused)];
-        let find = |port| WrongPort::find(([10, 0, 0, 4], port).into(), &seeds);
+        let find = |port| WrongPort::find(port, &seeds);
         assert!(find(7791).unwrap().advice().next.starts_with("write port 7791 in --join"));
         assert_eq!([find(7790), find(41_234)], [None, None]);
     }
 
     #[test]
     fn a_member_is_not_told_to_join_itself() {
-        for (own, listed) in [("127.0.0.1:7795", "localhost:7780"), ("10.0.0.1:7795", "10.0.0.1:7780")] {
+        for listed in ["localhost:7780", "10.0.0.1:7780"] {
             let seeds = [(SeedName::parse(listed).unwrap(), SeedAnswer::NoAnswer)];
-            let step = WrongPort::find(own.parse().unwrap(), &seeds).unwrap().advice().next;
-            assert!(step.starts_with("write the voters' own port in --join"), "{step}");
+            let step = WrongPort::find(7795, &seeds).unwrap().advice().next;
+            assert!(step.starts_with("write the voters' own port (7790 by default) in --join"), "{step}");
         }
     }
 }

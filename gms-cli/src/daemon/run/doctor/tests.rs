@@ -57,7 +57,8 @@ fn silence_at_the_http_port_is_not_blamed_on_the_network() {
         let findings = judge(at, at, Heard { failure: Some(failure), ..Heard::default() });
         Vec::from_iter(findings.into_iter().filter_map(|it| it.next))
     };
-    let right = "write port 7790 in --join, because 7780 is the port of the HTTP API";
+    let right =
+        "write the voters' own port (7790 by default) in --join, because 7780 is the port of the HTTP API";
     assert_eq!(steps("10.0.0.2:7780", SendFailure::TimedOut), [right; 2]);
     assert_eq!(steps("10.0.0.2:7780", SendFailure::Refused), [right; 2]);
     assert!(steps("10.0.0.2:7790", SendFailure::TimedOut)[1].contains("repair the network"));
