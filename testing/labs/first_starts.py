@@ -126,14 +126,17 @@ def other_setting(flag: str, site: Site) -> None:
         "--cluster": right.replace("shop", "shpo"),
         "--transport": f"--cluster shop --transport quic {certificates}",
     }
-    for host in 1, 2, 3:
-        site.lab.security = wrong[flag] if host == 3 else right
-        start(site, host, spell("123"))
+    site.lab.security = wrong[flag]
+    start(site, 3, spell("123"))
+    site.lab.security = right
+    start(site, 1, spell("123"))
+    # The log explains why a member waits. With host 2, it could found a cluster before host 3 answers.
+    wait_for(site, 1, "log", flag)
+    start(site, 2, spell("123"))
     for host in 1, 3:
         for source in SOURCES:
             text = wait_for(site, host, source, flag)
             assert not re.search(f"same (?!{flag})--|same {flag}(,| and) --", text), text
-    site.lab.security = right
     start(site, 3, spell("123"))
     expect_voters(site, "123")
 
