@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases ordinary joins kills gray balancer large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases old_programs ordinary joins kills gray balancer large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -363,7 +363,12 @@ releases() {
     compile
     released_since 0.1.1
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
-    python_step 20m "releases: their programs" scripts/released.sh clients "$gms"
+}
+
+# Each release adds its whole suite, so this would not fit into the part above.
+old_programs() {
+    compile
+    python_step 20m "old_programs: on today's clients" scripts/released.sh clients "$gms"
 }
 
 # Everyday setups must be as healthy as with the newest release.
