@@ -58,7 +58,7 @@ impl Search {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "runtime"))]
 mod tests {
     use super::*;
     use crate::testing::{addr, name, seed};
