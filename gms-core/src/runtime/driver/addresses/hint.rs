@@ -35,7 +35,7 @@ pub(super) struct HintState {
     refusal: Option<JoinRefusal>,
     /// When a check last found a hint.
     found_at: Option<Timestamp>,
-    /// Whether a peer has reached the member at its address.
+    /// Whether the member has shared a view with a peer at this address.
     has_had_peers: bool,
     /// The newest come first.
     sources: VecDeque<Source>,
@@ -137,7 +137,12 @@ impl Driver {
         if let Some(hint) = outsider.blame_cluster() {
             return Some(hint);
         }
-        if has_view || state.has_had_peers { None } else { outsider.blame_joiner() }
+        if has_view {
+            return None;
+        }
+        // Former peers speak for the address. But voters behind NAT can get into a view through the addresses
+        // of `--join`, so the cluster's refusal counts for more if the member answers at another one.
+        outsider.blame_joiner().filter(|hint| !state.has_had_peers || (is_unreachable && hint.is_proven))
     }
 
     /// Whether this member has found a second cluster, which sends no view.
