@@ -182,31 +182,34 @@ def worker_behind_nat(transport: str, lab: Lab) -> None:
     expect_voters(site, *HOSTS)
 
 
-def route_private_addresses() -> None:
-    """Puts each host behind a NAT with a hairpin, and lets the hosts reach each other's private addresses."""
-    for host in HOSTS:
-        put_behind_nat(host, has_hairpin=True)
-        for other in set(HOSTS) - {host}:
-            sh(f"ip -n nat{host} route add 172.16.{other}.0/24 via 10.0.0.{other}")
-        sh(f"nsenter --net=netns/nat{host} nft insert rule nat out oif eth0 ip daddr 172.16.0.0/16 accept")
-
-
 def private_address_lost(transport: str, lab: Lab) -> None:
     """A voter has been in a view with its private address, and now the others reach only its public one."""
     site = make_site(lab, "seeds", transport)
-    route_private_addresses()
+    put_behind_nat(3, has_hairpin=True)
+    for host in 1, 2:
+        lab.prepare(host, "ip route add 172.16.3.0/24 via 10.0.0.3")
+    sh("nsenter --net=netns/nat3 nft insert rule nat out oif eth0 accept")
     site.found()
-    sh("nsenter --net=netns/nat3 nft insert rule nat in iif eth0 ip daddr 172.16.3.2 drop")
-    sh(f"nsenter --net=netns/nat3 {sys.executable} -c '{FORGET_TRANSLATIONS}'")
-    until("h3 to drop out", lambda: not site.status(3).startswith("healthy"))
+    # A running member would keep its connections open from inside.
+    site.members[3].process.send_signal(signal.SIGSTOP)
+    until("h3 to be removed", lambda: len(site.members[1].get("view")["members"]) == 2)
+    for host in 1, 2:
+        lab.prepare(host, "ip route delete 172.16.3.0/24")
+    sh(f"""nsenter --net=netns/nat3 nft insert rule nat out ip saddr 172.16.3.2 snat to 10.0.0.3
+        nsenter --net=netns/nat3 {sys.executable} -c '{FORGET_TRANSLATIONS}'""")
+    site.members[3].process.send_signal(signal.SIGCONT)
     follow(site, read_status, {3: "172.16.3.2:7790"})
     expect_voters(site, *HOSTS)
 
 
 def sound_cloud(mode: str, transport: str, lab: Lab) -> None:
-    """The hosts list their public addresses, and the private ones work. Nobody may be told to change them."""
+    """The same, but the private addresses work. Nobody may be told to change them, even in an outage."""
     site = make_site(lab, mode, transport)
-    route_private_addresses()
+    for host in HOSTS:
+        put_behind_nat(host, has_hairpin=True)
+        for other in set(HOSTS) - {host}:
+            sh(f"ip -n nat{host} route add 172.16.{other}.0/24 via 10.0.0.{other}")
+        sh(f"nsenter --net=netns/nat{host} nft insert rule nat out oif eth0 ip daddr 172.16.0.0/16 accept")
     site.start(1)
     until("h1 to answer", lambda: site.members[1].get("view"))
     lab.holds("no advice while h1 waits", lambda: "--advertise 10" not in site.status(1), 3 * T)
