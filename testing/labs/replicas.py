@@ -138,6 +138,8 @@ def compare_costs(lab: Lab, old: list[Replica], new: list[Replica]) -> None:
     # The coordinator and the job's owner have more to do at any age. So one member is both, and stays out.
     busy = lab.move_to(next(it for it in lab.live if it.name == old[0].get("view")["coordinator"]))
     members = [it for it in old if it != busy] + new
+    # Over QUIC, the last departures cost a member CPU time for about 20 s, however young it is.
+    time.sleep(30)
     costs = {"/v1/serving": request_costs(members, "/v1/serving"), "an idle second": idle_costs(members)}
     # Status names the failures of the last hour.
     sh("echo +3700 >clock.new; mv clock.new clock")
