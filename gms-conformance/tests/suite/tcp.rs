@@ -9,6 +9,7 @@ mod transport;
 #[path = "../support/processes.rs"]
 mod processes;
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::process::Command;
 
@@ -28,7 +29,18 @@ impl Kind for Tcp {
     type Transport = TcpTransport;
 
     async fn open_at(&self, at: Option<SocketAddr>) -> TcpTransport {
-        TcpTransport::bind(at.unwrap_or_else(|| ([127, 0, 0, 1], 0).into())).unwrap()
+        let at = at.unwrap_or_else(|| ([127, 0, 0, 1], 0).into());
+        let mut bound = TcpTransport::bind(at);
+        // Other tests start processes, and each holds a copy of a closed listener until its `exec`.
+        eventually(|| {
+            let is_taken = bound.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
+            if is_taken {
+                bound = TcpTransport::bind(at);
+            }
+            !is_taken
+        })
+        .await;
+        bound.unwrap()
     }
 
     fn victim(&self) -> Option<Victim> {
