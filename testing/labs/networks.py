@@ -18,7 +18,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from advice import HOSTS, SEEDS, WITH_HOSTS, Site
+from advice import HOSTS, SEEDS, WITH_HOSTS, Site, drop
 from lab import DEADLINE, HUB, sh, until
 from replica_lab import Lab, T, note
 from replicas import DISK, main
@@ -182,8 +182,8 @@ def worker_behind_nat(transport: str, lab: Lab) -> None:
     expect_voters(site, *HOSTS)
 
 
-def private_address_lost(transport: str, lab: Lab) -> None:
-    """A voter has been in a view with its private address, and now the others reach only its public one."""
+def pause_voter_behind_nat(transport: str, lab: Lab) -> Site:
+    """Host 3 is in a view with its private address, and then pauses until it is removed."""
     site = make_site(lab, "seeds", transport)
     put_behind_nat(3, has_hairpin=True)
     for host in 1, 2:
@@ -193,13 +193,30 @@ def private_address_lost(transport: str, lab: Lab) -> None:
     # A running member would keep its connections open from inside.
     site.members[3].process.send_signal(signal.SIGSTOP)
     until("h3 to be removed", lambda: len(site.members[1].get("view")["members"]) == 2)
+    return site
+
+
+def private_address_lost(transport: str, lab: Lab) -> None:
+    """Meanwhile, the others lose their way to that address, and reach only its public one."""
+    site = pause_voter_behind_nat(transport, lab)
     for host in 1, 2:
         lab.prepare(host, "ip route delete 172.16.3.0/24")
     sh(f"""nsenter --net=netns/nat3 nft insert rule nat out ip saddr 172.16.3.2 snat to 10.0.0.3
         nsenter --net=netns/nat3 {sys.executable} -c '{FORGET_TRANSLATIONS}'""")
     site.members[3].process.send_signal(signal.SIGCONT)
     follow(site, read_status, {3: "172.16.3.2:7790"})
+    assert site.flags[3], "h3 has joined without the advice"
     expect_voters(site, *HOSTS)
+
+
+def private_address_without_udp(lab: Lab) -> None:
+    """Meanwhile, its firewall begins to drop UDP. The cluster refuses it too, but no other address would help."""
+    site = pause_voter_behind_nat("udp", lab)
+    drop(lab, 3, "meta l4proto udp")
+    site.members[3].process.send_signal(signal.SIGCONT)
+    site.watch({3: "→ open port 7790 for UDP"}, 5 * T)
+    lab.prepare(3, "nft delete table inet wall")
+    site.expect_health()
 
 
 def sound_cloud(mode: str, transport: str, lab: Lab) -> None:
@@ -526,6 +543,7 @@ ROWS: dict[str, Callable[[str, Lab], None]] = {
 }
 CASES: dict[str, Callable[[Lab], None]] = {
     **{f"{name}_{it}": partial(row, it) for name, row in ROWS.items() for it in ("udp", "quic")},
+    "private_address_without_udp": private_address_without_udp,
     "useless_names": useless_names,
 }
 

@@ -89,6 +89,25 @@ impl Outsider<'_> {
         self.listed_elsewhere().or_else(|| self.unlisted()).or_else(|| self.voter_without_vote())
     }
 
+    /// The same for a process that has been in a view at its address.
+    ///
+    /// That speaks for the address, so a firewall comes first. But it is no proof: voters behind NAT can get into a
+    /// view through the addresses of `--join`.
+    pub(crate) fn blame_former_member(&self) -> Option<AdvertiseHint> {
+        // A refusal stays on record after its cluster has gone down.
+        if !self.is_unreachable || !self.has_cluster() {
+            return None;
+        }
+        let (own, listed) = (self.own, self.blame_joiner().filter(|hint| hint.is_proven)?.listed);
+        let what = format!("The cluster gets no answer from this member at {own}.");
+        let next = format!(
+            "{}; or, if other hosts have no route to {}, restart this member with --advertise {listed}",
+            open_port(own.port()),
+            own.ip()
+        );
+        Some(AdvertiseHint { listed, what, next, is_proven: true })
+    }
+
     fn peers(&self) -> impl Iterator<Item = (SocketAddr, &ClusterInfo)> {
         self.replies.iter().filter_map(|(listed, reply)| match reply {
             Reply::Peer(info) => Some((*listed, *info)),
@@ -255,5 +274,19 @@ mod tests {
         assert_eq!(blamed([Nobody, Peer(&voteless), Peer(&voter)]), Some((outer(1), false)));
         assert_eq!(blamed([Nobody, Peer(&voter), Peer(&voter)]), None, "a non-voter, while a voter is down");
         assert_eq!(blamed([Nobody, Peer(&voteless), Nobody]), Some((outer(2), false)));
+    }
+
+    #[test]
+    fn a_former_member_is_blamed_only_while_a_working_cluster_refuses_it() {
+        use Reply::{Nobody, Peer, ThisProcess};
+        let blamed = |is_unreachable, replies: [Reply<'_>; 3]| {
+            let replies: Vec<_> = (1..).map(outer).zip(replies).collect();
+            Outsider { is_unreachable, ..host_1(&replies) }.blame_former_member().map(|hint| hint.listed)
+        };
+        let working = member(2, false);
+        assert_eq!(blamed(true, [ThisProcess, Peer(&working), Nobody]), Some(outer(1)));
+        assert_eq!(blamed(false, [ThisProcess, Peer(&working), Nobody]), None);
+        assert_eq!(blamed(true, [ThisProcess, Nobody, Nobody]), None, "the others have gone down since");
+        assert_eq!(blamed(true, [Nobody, Peer(&working), Peer(&working)]), None, "no entry leads here");
     }
 }

@@ -140,9 +140,7 @@ impl Driver {
         if has_view {
             return None;
         }
-        // Former peers speak for the address. But voters behind NAT can get into a view through the addresses
-        // of `--join`, so the cluster's refusal counts for more if the member answers at another one.
-        outsider.blame_joiner().filter(|hint| !state.has_had_peers || (is_unreachable && hint.is_proven))
+        if state.has_had_peers { outsider.blame_former_member() } else { outsider.blame_joiner() }
     }
 
     /// Whether this member has found a second cluster, which sends no view.
