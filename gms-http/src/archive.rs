@@ -74,6 +74,8 @@ struct Memory {
     /// When the oldest event happened that was remembered.
     since: String,
     views: VecDeque<Arc<KeptView>>,
+    /// Whether the times of the views are out of order, because the clock was set back.
+    was_set_back: bool,
     /// The events about this member itself.
     own: VecDeque<Arc<Event>>,
     commands: VecDeque<PastCommand>,
@@ -377,7 +379,10 @@ impl Memory {
             let dispensable = (0..VIEWS_MAX / 2).min_by_key(worth);
             self.views.remove(dispensable.unwrap_or(0));
         }
+        let may_be_unsorted =
+            self.was_set_back || self.views.back().is_some_and(|it| it.brief.at > view.brief.at);
         self.views.push_back(view);
+        self.was_set_back = may_be_unsorted && !self.views.iter().is_sorted_by_key(|it| &it.brief.at);
     }
 
     fn story(&mut self, name: &str) -> &mut Story {

@@ -10,7 +10,7 @@
 
 mod tracker;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 
@@ -100,6 +100,8 @@ pub(super) struct Change {
 #[derive(Debug, Default)]
 pub(super) struct Absences {
     members: BTreeMap<String, Past>,
+    /// The members by the start of their last silence. Each status looks for recent ones, and most are long gone.
+    by_silence: BTreeSet<(i64, String)>,
     pub(super) file: Option<LineSink>,
 }
 
@@ -148,7 +150,7 @@ impl Absences {
             file.push(serde_json::to_vec(&change).expect("all keys are text"));
         }
         let (kept, forgotten) =
-            self.members.remove(&change.member).map(|it| (it.kept, it.forgotten)).unwrap_or_default();
+            self.remove(&change.member).map(|it| (it.kept, it.forgotten)).unwrap_or_default();
         if self.members.len() >= MEMBERS_MAX {
             // Replicas never return under their names, so forget the departed first.
             let is_gone = |past: &Past| {
@@ -157,12 +159,21 @@ impl Absences {
             };
             let oldest = self.members.values().min_by_key(|past| (!is_gone(past), past.last.at_us));
             if let Some(name) = oldest.map(|past| past.last.member.clone()) {
-                self.members.remove(&name);
+                self.remove(&name);
             }
         }
         let mut past = Past { last: change, kept, forgotten };
         past.apply_last();
+        self.by_silence.extend(past.last_silence());
         self.members.insert(past.last.member.clone(), past);
+    }
+
+    fn remove(&mut self, name: &str) -> Option<Past> {
+        let past = self.members.remove(name)?;
+        if let Some(key) = past.last_silence() {
+            self.by_silence.remove(&key);
+        }
+        Some(past)
     }
 
     /// Returns the absences of `name`, oldest first.
@@ -199,9 +210,10 @@ impl Absences {
             let is_timed = it.end.is_none() || it.lasted_ms.is_some();
             it.since_us >= since_us && is_timed && it.was_quiet()
         };
+        let recent = self.by_silence.range((since_us, String::new())..);
         let mut all = Vec::new();
-        for (name, past) in &self.members {
-            all.extend(past.kept.iter().filter(is_wanted).map(|it| it.brief(name)));
+        for name in BTreeSet::from_iter(recent.map(|(_, name)| name)) {
+            all.extend(self.members[name].kept.iter().filter(is_wanted).map(|it| it.brief(name)));
         }
         all
     }
@@ -253,6 +265,12 @@ fn reasons(causes: &[Cause]) -> String {
 }
 
 impl Past {
+    /// Returns its key in [`Absences::by_silence`], if it was ever quiet.
+    fn last_silence(&self) -> Option<(i64, String)> {
+        let starts = self.kept.iter().filter(|it| it.was_quiet()).map(|it| it.since_us);
+        Some((starts.max()?, self.last.member.clone()))
+    }
+
     fn apply_last(&mut self) {
         let Change { at_us, state, is_late, .. } = self.last;
         match (self.kept.last_mut().filter(|it| it.end.is_none()), state) {
@@ -520,5 +538,21 @@ mod tests {
         assert_eq!(told(&bad_deploy), format!("{start} it left the cluster, then {failed}"));
         assert_eq!(told(&bad_deploy[1..]), format!("{start} {failed}"));
         assert_eq!(told(&bad_deploy[3..]), "");
+    }
+
+    #[test]
+    fn recent_silences_are_found_among_those_that_are_remembered() {
+        let mut all = Absences::default();
+        let names =
+            |all: &Absences, since| Vec::from_iter(all.silences(since).into_iter().map(|it| it.member));
+        // The clock is set back before the last silence of c.
+        for (member, second) in [("c", 30), ("c", 2), ("b", 5), ("a", 6), ("a", 40)] {
+            all.take(change(member, second, State::Out(Cause::Quiet)));
+            all.take(change(member, second + 1, State::Serving));
+        }
+        assert_eq!(names(&all, "1970-01-01T00:00:30Z"), ["a", "c"]);
+        assert_eq!(names(&all, "1970-01-01T00:00:05Z"), ["a", "a", "b", "c"]);
+        (0..MEMBERS_MAX).for_each(|n| all.take(change(&n.to_string(), 50, State::Out(Cause::Failing))));
+        assert!(names(&all, "1970-01-01T00:00:00Z").is_empty());
     }
 }

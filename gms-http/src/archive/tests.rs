@@ -531,3 +531,13 @@ fn a_side_that_has_split_off_speaks_only_for_itself() {
         "c serves. It is a member since view 3. But it was missing from the member list that a got 58.0 s ago."
     );
 }
+
+#[test]
+fn a_clock_that_was_set_back_hides_no_recent_view() {
+    let join = |view: u32, second| {
+        event(second, "view_installed", json!({ "view": view, "joined": [view.to_string()] }))
+    };
+    let archive = archive(&[join(1, 5), join(2, 40), join(3, 1), join(4, 2), join(5, 3), join(6, 50)]);
+    let views = archive.turnover(&at(30), &[]).views;
+    assert_eq!(Vec::from_iter(views.iter().map(|it| it.view)), [2, 3, 4, 5, 6]);
+}

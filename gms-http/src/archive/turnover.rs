@@ -3,11 +3,11 @@
 //! Each scrape and each survey asks for it. An old member remembers a thousand views, and copying
 //! them would cost many times as much as the rest of the request.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use gms_api::History;
 
-use super::Archive;
+use super::{Archive, KeptView};
 
 /// The most recent deaths whose evidence status gets. The evidence of all would take milliseconds.
 const EXPLAINED_MAX: usize = 5;
@@ -19,12 +19,16 @@ impl Archive {
     pub(crate) fn turnover(&self, since: &str, missing_voters: &[&String]) -> History {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let (views, mut history) = (&memory.views, History::default());
-        // No binary search, because the clock may have been set back.
-        let recent = views.iter().position(|view| view.brief.at.as_str() >= since);
+        let is_old = |view: &&Arc<KeptView>| view.brief.at.as_str() < since;
+        let recent = if memory.was_set_back {
+            views.iter().take_while(is_old).count()
+        } else {
+            views.partition_point(|view| is_old(&view))
+        };
         let failures = missing_voters
             .iter()
             .filter_map(|&name| views.iter().rposition(|view| view.brief.changes.crashed.contains(name)));
-        let first = failures.chain(recent).min().unwrap_or(views.len());
+        let first = failures.fold(recent, usize::min);
         let mut deaths = 0;
         for view in views.range(first..).rev().filter(|view| !view.brief.changes.has_same_members()) {
             deaths += view.brief.changes.crashed.len();
