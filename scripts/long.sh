@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases old_programs ordinary joins kills gray balancer large upgrades models"
+PARTS="manual builds peers api portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases old_programs recent_programs ordinary joins kills gray balancer large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -365,10 +365,21 @@ releases() {
     test_step 15m "releases: upgrade and downgrade" gms-cli/processes -- --ignored with_release
 }
 
-# Each release adds its whole suite, so this would not fit into the part above.
-old_programs() {
+# Each release adds its whole suite, which takes about three minutes. So two parts share the releases.
+mapfile -t with_suite < <(versions_since 0.1.3)
+half=$((${#with_suite[@]} / 2))
+old_programs() { released_programs old_programs "${with_suite[@]:0:half}"; }
+recent_programs() { released_programs recent_programs "${with_suite[@]:half}"; }
+
+# released_programs PART VERSION…: the programs of these releases, on today's clients.
+released_programs() {
+    local version
     compile
-    python_step 20m "old_programs: on today's clients" scripts/released.sh clients "$gms"
+    # Some cases of a suite need members of the releases before it.
+    released_since 0.1.2
+    for version in "${@:2}"; do
+        python_step 10m "$1: $version" env "RELEASE=$version" scripts/released.sh clients "$gms"
+    done
 }
 
 # Everyday setups must be as healthy as with the newest release.

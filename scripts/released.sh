@@ -11,6 +11,7 @@
 #   scripts/released.sh clients GMS [FLAG…]
 #                                         runs each release's examples and conformance suite on today's clients and the
 #                                         program GMS; needs Go and Java too. The flags are those of that suite.
+#                                         RELEASE=VERSION limits it to that release.
 #
 # A release never changes, so what is made from it stays in ${XDG_CACHE_HOME:-~/.cache}/gms-ci.
 
@@ -256,6 +257,10 @@ case ${1:-} in
         ;;
     clients)
         [ $# -ge 2 ] || usage
+        if [ -n "${RELEASE:-}" ]; then
+            [[ -v commits[$RELEASE] ]] || usage
+            versions=("$RELEASE")
+        fi
         GMS_TEST_PROGRAM=$(cd "$caller" && realpath -e "$2")
         export GMS_TEST_PROGRAM
         # From 0.1.11 on, a suite looks for the list of releases beside its clients/.
