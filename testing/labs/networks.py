@@ -210,7 +210,7 @@ def private_address_lost(transport: str, lab: Lab) -> None:
 
 
 def private_address_without_udp(lab: Lab) -> None:
-    """Meanwhile, its firewall begins to drop UDP. The cluster refuses it too, but no other address would help."""
+    """Meanwhile, its firewall begins to drop UDP. The cluster refuses it, and no other address helps."""
     site = pause_voter_behind_nat("udp", lab)
     drop(lab, 3, "meta l4proto udp")
     site.members[3].process.send_signal(signal.SIGCONT)

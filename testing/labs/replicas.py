@@ -113,11 +113,13 @@ def request_costs(members: list[Replica], path: str) -> list[float]:
     """Returns each member's CPU seconds for a request. They take turns, so other load hits all alike."""
 
     def cost(member: Replica) -> float:
+        # A member pauses 50 ms between two surveys. In a faster round, one member would pay for the wait.
+        time.sleep(0.06)
         before = member.cpu_seconds()
         assert member.fetch(path)[0] == 200, f"{member} refuses {path}"
         return member.cpu_seconds() - before
 
-    return [median(series) for series in zip(*([cost(it) for it in members] for _ in range(100)))]
+    return [median(series) for series in zip(*([cost(it) for it in members] for _ in range(50)))]
 
 
 def idle_costs(members: list[Replica]) -> list[float]:
