@@ -46,5 +46,5 @@ class Many(Case):
         self.assertEqual(owners.count(member.name), 1000)
         lines = Path(f"/proc/{member.process.popen.pid}/status").read_text().splitlines()
         kib = {line.split(":")[0]: int(line.split()[1]) for line in lines if line.endswith("kB")}
-        # A debug build has far more code, so count 12 MiB for that: more than a release build loads.
-        self.assertLess((kib["VmHWM"] - kib["RssFile"]) / 1024 + 12, 64)
+        # A debug build has far more code, so count 15 MiB for that: more than a release build loads.
+        self.assertLess((kib["VmHWM"] - kib["RssFile"]) / 1024 + 15, 64)

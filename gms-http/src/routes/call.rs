@@ -56,6 +56,14 @@ impl Call {
     }
 }
 
+impl<In> Call<In> {
+    /// Drops the request. Call this before a long wait: the head and body keep a read buffer of 8 KiB
+    /// alive, while hyper reads into a new one to notice a hang-up.
+    pub(super) fn into_app(self) -> Arc<App> {
+        self.app
+    }
+}
+
 impl<In: DeserializeOwned> Call<In> {
     /// Parses the body. `advice` tells a client what to send instead.
     pub(super) fn body(&self, advice: &str) -> Result<In, Problem> {

@@ -31,13 +31,16 @@ const ENTRY_SHAPE: &str = "send token and after, with either start_ms, missed an
                            or an outcome: timed_out, interrupted, or exited with an exit_code";
 
 pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
-    let (mut request, app) = (call.body(SHAPE)?, &call.app);
+    let mut request = call.body(SHAPE)?;
     request.report = request.report.take().map(|report| trusted(&call, report));
-    app.claims.admit()?;
+    call.app.claims.admit()?;
     // A *proof* is a socket that the client keeps open. Its close shows that the client has died.
-    let death = request.proof.as_ref().map(|id| app.proofs.find(id)).transpose()?;
+    let death = request.proof.as_ref().map(|id| call.app.proofs.find(id)).transpose()?;
     let wanted = wanted(&request)?;
     let registration = register(&call, &request).await?;
+    // `renew=true` accepts the offers at once. It is in the query, because older members refuse unknown fields.
+    let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
+    let app = call.into_app();
     let claim = app.control.claim(wanted).await?;
     // Every free lock is undecided for a moment.
     let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
@@ -50,8 +53,6 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
         definer
     });
     let id = app.claims.insert(claim, death, registration, definer)?;
-    // `renew=true` accepts the offers at once. It is in the query, because older members refuse unknown fields.
-    let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
     //= docs/protocol.md#cl-6
     if renews && !state.turns.is_empty() {
         let offers = state.turns.into_iter().map(|turn| (turn.role, turn.token)).collect();
@@ -151,7 +152,11 @@ pub(super) async fn read(call: Call<ClaimQuery>) -> Result<Claim, Problem> {
     if let Some(connection) = call.head.extensions.get::<ConnectionState>() {
         connection.recognise();
     }
-    Ok(convert::claim(call.name, wait(&claim, query.wait_ms, |state| state.version > query.after).await?))
+    let id = call.name.clone();
+    // The request would hold a read buffer for the whole wait, as `Call::into_app` explains.
+    drop(call);
+    let state = wait(&claim, query.wait_ms, |state| state.version > query.after).await?;
+    Ok(convert::claim(id, state))
 }
 
 /// Returns the state once it `is_news`, but early enough for the client to renew.
@@ -179,9 +184,10 @@ pub(super) async fn renew(call: Call<TurnsRequest>) -> Result<Claim, Problem> {
 
 pub(super) async fn renew_all(call: Call<RenewalRequest>) -> Result<Renewal, Problem> {
     let mut request = call.body(RENEWAL_SHAPE)?;
+    let app = call.into_app();
     match request.session.take() {
-        Some(id) => call.app.claims.renew_session(&id, request).await,
-        None => call.app.claims.begin_session(|| call.app.control.session(), request).await,
+        Some(id) => app.claims.renew_session(&id, request).await,
+        None => app.claims.begin_session(|| app.control.session(), request).await,
     }
 }
 

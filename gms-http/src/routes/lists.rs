@@ -32,7 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const CHANGES_MAX: usize = 1024;
 
 pub(super) async fn members(call: Call<MembersQuery>) -> Result<MemberList, Problem> {
-    wait(&call.app, call.query("send after=VERSION and wait_ms=MILLISECONDS")?, None).await
+    let query = call.query("send after=VERSION and wait_ms=MILLISECONDS")?;
+    let app = call.into_app();
+    wait(&app, query, None).await
 }
 
 pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Problem> {
@@ -47,7 +49,8 @@ pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Prob
         asked.tag.unwrap_or_default().split_terminator(',').map(parse).collect::<Result<Vec<_>, _>>()?;
     let mut query = MembersQuery::default();
     (query.after, query.wait_ms, query.stale_of) = (asked.after, asked.wait_ms, asked.stale_of);
-    wait(&call.app, query, Some(&tags)).await
+    let app = call.into_app();
+    wait(&app, query, Some(&tags)).await
 }
 
 /// Answers once the list differs from the follower's. With `serving_tags`, that is the serving list.
