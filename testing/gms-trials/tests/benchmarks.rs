@@ -402,8 +402,10 @@ fn each_part_of_the_headline_keeps_its_chart() {
         assert!(dir.read("cost.svg").contains("bytes/s"));
         assert!(dir.read("detection.svg").contains("The coordinator is killed"));
         let costs = dir.read("cost.md");
+        let headings = costs.lines().find_map(|line| line.strip_prefix("| system |")).expect(&costs);
+        let memory = headings.split('|').position(|heading| heading.trim() == "private MiB").expect(&costs);
         for row in ["| gms library (T 2 s) |", "| gms run (T 2 s) |", "| gms run (QUIC, T 2 s) |"] {
-            assert!(MEMBER_MIB.contains(&figures(&costs, row)[3]), "{costs}");
+            assert!(MEMBER_MIB.contains(&figures(&costs, row)[memory]), "{costs}");
         }
         let page = dir.read("speed.md");
         assert!(page.contains("| warning of a lost host |") && !page.contains(".svg"), "{page}");
