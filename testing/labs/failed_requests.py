@@ -269,7 +269,7 @@ def compare(events: list[str]) -> None:
     runs = [f"{it}-{n}" for it in sorted(events, key=lambda it: "loss" not in it) for n in range(RUNS)]
     with tempfile.TemporaryDirectory(prefix="gms-counts-") as folder:
         os.environ["COUNTS"] = folder
-        # One run's clients and HAProxy can take 40 % of a core, and a busy machine slows requests in every column.
+        # One run's clients and HAProxy can take 40 % of a core, and a busy machine slows every column.
         with ThreadPoolExecutor(int(os.environ.get("AT_ONCE", "2"))) as pool:
             if False in list(pool.map(passes, runs)):
                 sys.exit("a run failed, so there is no table")
