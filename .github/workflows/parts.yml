@@ -59,7 +59,7 @@ jobs:
             -v "$HOME/.cargo/registry:/usr/local/cargo/registry" \
             -v /run/docker.sock:/run/docker.sock -v /usr/bin/docker:/usr/local/bin/docker:ro \
             -v /usr/libexec/docker/cli-plugins:/usr/local/libexec/docker/cli-plugins:ro \
-            rust:1.95-bookworm sh -ec "
+            rust:1.100-bookworm sh -ec "
               git config --global --add safe.directory '$PWD'
               rustup component add rustfmt clippy
               exec '$SCRIPT' '^$PART'"

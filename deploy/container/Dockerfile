@@ -1,7 +1,7 @@
 # A small image that runs gms as an unprivileged user. Build it from the top of the repository:
 #   docker build -t gms -f deploy/container/Dockerfile .
 # The C library of BASE_IMAGE must be at least as new as that of BUILD_IMAGE. For --time-zone, it needs tzdata.
-ARG BUILD_IMAGE=rust:1.95-slim-bookworm
+ARG BUILD_IMAGE=rust:1.100-slim-bookworm
 ARG BASE_IMAGE=debian:bookworm-slim
 
 FROM $BUILD_IMAGE AS build

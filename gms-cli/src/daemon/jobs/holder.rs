@@ -41,7 +41,7 @@ pub(super) async fn introduce(member: &Member, start: Start, program: &OsStr) ->
 
 /// Names each new holder on stderr. Without a member to ask, it stays quiet.
 pub(super) async fn follow(member: Option<&Client>, lock: &str) -> Infallible {
-    let Some(member) = member else { return std::future::pending().await };
+    let Some(member) = member else { std::future::pending().await };
     let mut last_printed = None;
     loop {
         sleep(POLL_INTERVAL).await;

@@ -219,7 +219,7 @@ fn work(
     while !is_over.load(Ordering::Relaxed) {
         // Don't count past the end, which could overflow.
         let taken =
-            next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seed| (seed < end).then(|| seed + 1));
+            next.try_update(Ordering::Relaxed, Ordering::Relaxed, |seed| (seed < end).then(|| seed + 1));
         let Ok(seed) = taken else { return };
         if results.send((seed, seed_result(plan, seed, is_over))).is_err() {
             return;

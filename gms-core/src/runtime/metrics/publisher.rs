@@ -1,11 +1,16 @@
 //! Passes metrics on to the recorder that the application has installed for the crate `metrics`.
+//!
+//! Each minor version of that crate has its own recorder, and silently drops what it gets if it has none. So the
+//! publisher feeds each version that a release of GMS has supported.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{Kind, Metric, Metrics, Value};
 
 /// Publishes a member's metrics through the crate `metrics`. Call [`publish`](Self::publish) every few seconds.
 ///
+/// Your recorder must be one for version 0.24 or 0.25 of that crate.
 /// Durations are published with the upper bound of their bucket, those without a bound with the largest bound.
 /// A recorder can't drop a gauge, so that of a job or member that is gone becomes NaN.
 /// If members keep getting new names, as replicas do, set the recorder to expire idle metrics.
@@ -24,47 +29,142 @@ impl Publisher {
         let gauges =
             gauges.flat_map(|it| it.samples.iter().map(|(value, _)| (it.name, it.label, value.clone())));
         let before = std::mem::replace(&mut self.gauges, gauges.collect());
-        for (name, label, value) in before.difference(&self.gauges).cloned() {
-            ::metrics::gauge!(name, vec![::metrics::Label::new(label, value)]).set(f64::NAN);
+        for (name, label, value) in before.difference(&self.gauges) {
+            record(name, Some((label, value)), &Update::Gauge(f64::NAN));
         }
         for metric in &current.0 {
-            let Metric { name, help, kind, .. } = *metric;
-            match kind {
-                Kind::Gauge => ::metrics::describe_gauge!(name, help),
-                Kind::Counter => ::metrics::describe_counter!(name, help),
-                Kind::Histogram => ::metrics::describe_histogram!(name, ::metrics::Unit::Seconds, help),
-            }
+            record(metric.name, None, &Update::Help(metric.kind, metric.help));
             for (labelled, value) in &metric.samples {
-                self.publish_one(metric, labelled, value);
+                let label = (!metric.label.is_empty()).then_some((metric.label, labelled.as_str()));
+                let update = self.update(metric, labelled, value);
+                record(metric.name, label, &update);
             }
         }
     }
 
-    fn publish_one(&mut self, metric: &Metric, labelled: &str, value: &Value) {
-        let name = metric.name;
-        let labels = if metric.label.is_empty() {
-            Vec::new()
-        } else {
-            vec![::metrics::Label::new(metric.label, labelled.to_owned())]
-        };
+    fn update(&mut self, metric: &Metric, labelled: &str, value: &Value) -> Update {
         let durations = match value {
-            Value::Number(value) if metric.kind == Kind::Gauge => {
-                return ::metrics::gauge!(name, labels).set(*value);
-            }
+            Value::Number(value) if metric.kind == Kind::Gauge => return Update::Gauge(*value),
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it was a count")]
-            Value::Number(value) => return ::metrics::counter!(name, labels).absolute(*value as u64),
+            Value::Number(value) => return Update::Counter(*value as u64),
             Value::Durations(durations) => durations,
         };
-        let histogram = ::metrics::histogram!(name, labels);
-        let published = self.published.entry((name, labelled.to_owned())).or_default();
+        let published = self.published.entry((metric.name, labelled.to_owned())).or_default();
         published.resize(durations.buckets.len(), 0);
         let largest = durations.buckets.iter().filter_map(|(bound, _)| *bound).max().unwrap_or_default();
+        let mut added = Vec::new();
         for ((bound, count), before) in durations.buckets.iter().zip(published) {
             let new = usize::try_from(count.saturating_sub(*before)).unwrap_or(usize::MAX);
             if new > 0 {
-                histogram.record_many(bound.unwrap_or(largest), new);
+                added.push((bound.unwrap_or(largest), new));
             }
             *before = *count;
         }
+        Update::Histogram(added)
     }
+}
+
+/// What a recorder learns about one metric.
+enum Update {
+    Help(Kind, &'static str),
+    Gauge(f64),
+    Counter(u64),
+    /// The new durations, and how often each occurred.
+    Histogram(Vec<(Duration, usize)>),
+}
+
+fn record(name: &'static str, label: Option<(&'static str, &str)>, update: &Update) {
+    macro_rules! record_through {
+        ($facade:ident) => {
+            let label = label.map(|(key, value)| ::$facade::Label::new(key, value.to_owned()));
+            let labels = Vec::from_iter(label);
+            match *update {
+                Update::Help(Kind::Gauge, help) => ::$facade::describe_gauge!(name, help),
+                Update::Help(Kind::Counter, help) => ::$facade::describe_counter!(name, help),
+                Update::Help(Kind::Histogram, help) => {
+                    ::$facade::describe_histogram!(name, ::$facade::Unit::Seconds, help);
+                }
+                Update::Gauge(value) => ::$facade::gauge!(name, labels).set(value),
+                Update::Counter(value) => ::$facade::counter!(name, labels).absolute(value),
+                Update::Histogram(ref added) => {
+                    let histogram = ::$facade::histogram!(name, labels);
+                    for &(duration, count) in added {
+                        histogram.record_many(duration, count);
+                    }
+                }
+            }
+        };
+    }
+    record_through!(metrics);
+    record_through!(metrics_0_24);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::{Arc, Mutex};
+
+    use super::*;
+    use crate::runtime::observe::measures::Durations;
+
+    macro_rules! test_recorder {
+        ($test:ident, $facade:ident) => {
+            #[test]
+            fn $test() {
+                use ::$facade::{
+                    Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString,
+                    Unit,
+                };
+
+                #[derive(Default)]
+                struct Seen(Mutex<Vec<f64>>, Arc<AtomicU64>);
+                impl HistogramFn for Seen {
+                    fn record(&self, value: f64) {
+                        self.0.lock().unwrap().push(value);
+                    }
+                }
+                struct One(Arc<Seen>);
+                impl Recorder for One {
+                    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+                    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+                    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+                    fn register_counter(&self, _: &Key, _: &Metadata<'_>) -> Counter {
+                        Counter::noop()
+                    }
+                    fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
+                        Gauge::from_arc(self.0.1.clone())
+                    }
+                    fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
+                        Histogram::from_arc(self.0.clone())
+                    }
+                }
+
+                let (durations, recorder) = (Durations::default(), One(Arc::default()));
+                let mut publisher = Publisher::default();
+                let mut publish = |metric| {
+                    ::$facade::with_local_recorder(&recorder, || publisher.publish(&Metrics(vec![metric])));
+                };
+                let histogram = || {
+                    let samples = vec![(String::new(), Value::Durations(durations.snapshot()))];
+                    Metric { name: "gms_x", help: "", kind: Kind::Histogram, label: "", samples }
+                };
+                durations.record(Duration::from_millis(3));
+                publish(histogram());
+                publish(histogram());
+                durations.record(Duration::from_secs(1000));
+                publish(histogram());
+                let seen = &recorder.0;
+                assert_eq!(*seen.0.lock().unwrap(), [0.005, 300.0]);
+
+                let job = vec![("job".into(), Value::Number(1.0))];
+                for (samples, expected) in [(job, 1.0), (Vec::new(), f64::NAN)] {
+                    publish(Metric { name: "gms_y", help: "", kind: Kind::Gauge, label: "role", samples });
+                    assert_eq!(seen.1.load(Ordering::Relaxed), expected.to_bits());
+                }
+            }
+        };
+    }
+
+    test_recorder!(a_recorder_gets_nothing_twice_or_outdated, metrics);
+    test_recorder!(so_does_a_recorder_for_version_0_24, metrics_0_24);
 }
