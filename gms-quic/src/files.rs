@@ -46,6 +46,8 @@ pub(crate) fn readable_by_others(_key: &Path) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -54,7 +56,7 @@ mod tests {
         assert_eq!(read(file.path()), Ok(Vec::new()));
         file.as_file().set_len(limits::TLS + 1).unwrap();
         assert_eq!(read(file.path()), Err(TlsFault::TooLarge));
-        assert!(matches!(read(&std::env::temp_dir()), Err(TlsFault::Unreadable(_))));
+        assert_matches!(read(&std::env::temp_dir()), Err(TlsFault::Unreadable(_)));
     }
 
     #[cfg(unix)]

@@ -136,6 +136,8 @@ impl Search<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use gms_core::config::CrashDetection;
 
     use super::*;
@@ -169,7 +171,7 @@ mod tests {
         assert_eq!(shrunk.violation.invariant, violation.invariant);
         assert!(!shrunk.is_cut);
         assert_eq!(shrunk.scenario.faults.len(), 1, "{:?}", shrunk.scenario);
-        assert!(matches!(shrunk.scenario.faults[0].fault, Fault::Crash { host: 4 }));
+        assert_matches!(shrunk.scenario.faults[0].fault, Fault::Crash { host: 4 });
         let again = run::run(shrunk.scenario).unwrap().violation;
         assert_eq!(again, Some(shrunk.violation));
     }

@@ -94,6 +94,8 @@ fn round_to_two_digits(value: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -110,7 +112,7 @@ mod tests {
     fn an_unwritable_folder_fails_at_once() {
         // Not even root can make a file there.
         let failure = create_out("/proc/self".as_ref()).unwrap_err();
-        assert!(matches!(failure, Failure::Fault(why) if why.ends_with("name a writable folder")));
+        assert_matches!(failure, Failure::Fault(why) if why.ends_with("name a writable folder"));
 
         let dir = tempfile::tempdir().unwrap();
         create_out(dir.path()).unwrap();

@@ -114,6 +114,8 @@ impl ChangeRequest {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::testing::{id, member};
 
@@ -126,7 +128,7 @@ mod tests {
         };
         assert_eq!(DatagramBody::absence_report(id(1)), reply(0));
         assert_eq!(reply(0).meaning(), MemberDatagram::AbsenceReport { owner: id(1) });
-        assert!(matches!(reply(1).meaning(), MemberDatagram::VerifyReply { .. }));
+        assert_matches!(reply(1).meaning(), MemberDatagram::VerifyReply { .. });
     }
 
     #[test]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -71,7 +72,7 @@ impl Bench {
         bench.open(JOB, kind, status(Some(turn(None, progress))));
         assert_eq!(bench.take(), [], "an offer gives no time");
         answer!(bench, Call::Renew(_, Some(TURN)), Ok(Answer::Status(status(Some(turn(Some(T), progress))))));
-        assert!(matches!(bench.outputs.pop(), Some(JobOutput::Start(Start { token: TURN, .. }))));
+        assert_matches!(bench.outputs.pop(), Some(JobOutput::Start(Start { token: TURN, .. })));
         bench
     }
 
@@ -316,7 +317,7 @@ fn a_hung_run_reports_an_overdue_time_once() {
     let kind = JobKind::Scheduled(ScheduleSpec { has_notices: true, ..hourly() });
     bench.open(JOB, kind, status(Some(turn(None, Some(granted())))));
     bench.pass(Duration::from_millis(HOUR_MS - 1) + T * 3);
-    assert!(matches!(bench.take()[..], [JobOutput::Start(_)]));
+    assert_matches!(bench.take()[..], [JobOutput::Start(_)]);
     for result in [Err("failed".into()), Ok(())] {
         bench.pass(Duration::from_secs(1));
         assert_eq!(bench.take(), [JobOutput::Notify(Notice::new(0, HOUR_MS, 0, Outcome::Missed, 0), 0)]);

@@ -1,5 +1,6 @@
 //! Tests QUIC over bad network paths: a NAT that changes its port, a small MTU and lost acknowledgements.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +42,7 @@ async fn a_link_survives_a_new_source_port() {
     let Incoming::Frame { from, .. } = receive_one(&two).await else { panic!() };
     port.store(1, Ordering::SeqCst);
     one.send(&mut vec![datagram(at, "ping")]).await.unwrap();
-    assert!(matches!(receive_one(&two).await, Incoming::Datagram { from: same, .. } if same == from));
+    assert_matches!(receive_one(&two).await, Incoming::Datagram { from: same, .. } if same == from);
     in_time(two.send_frame(Destination::Address(from), "pong".into(), LONG)).await.unwrap();
     assert_eq!(bytes(&receive_one(&one).await), "pong");
     assert_eq!(two.stats().connections_accepted, 1);

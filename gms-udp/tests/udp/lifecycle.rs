@@ -1,5 +1,6 @@
 //! Tests how the UDP transport binds its port, explains a failure to bind, and frees the port again.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use gms_core::member::Endpoint;
@@ -54,7 +55,7 @@ async fn other_addresses_that_can_not_be_bound_are_explained() {
         assert_eq!(error, BindError::Syntax(text.into()));
         assert!(error.to_string().contains("write IP:PORT"), "{error}");
     }
-    assert!(matches!(UdpTransport::bind("192.0.2.0/32:0").await, Err(BindError::Network(_))));
+    assert_matches!(UdpTransport::bind("192.0.2.0/32:0").await, Err(BindError::Network(_)));
     assert!(UdpTransport::bind("127.0.0.0/8:0").await.is_ok());
     let error = UdpTransport::bind("192.0.2.1:0").await.unwrap_err();
     assert_eq!(error, BindError::NotHere { addr: "192.0.2.1:0".parse().unwrap() });

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::lines::parse_answer;
 use super::*;
 use crate::config::MEMBERS_ONLY_SUFFIX;
@@ -49,7 +51,7 @@ fn a_refusal_counts_unless_the_cluster_only_lacks_voters() {
         cause(&own(false), &answers, |it| JoinCause::of(&Evidence { refusal: Some(&refusal), ..it }))
     };
     assert_eq!(refused(JoinRefusal::Busy), JoinCause::Refused(JoinRefusal::Busy));
-    assert!(matches!(refused(JoinRefusal::Isolated), JoinCause::TooFewVoters { up: 1, .. }));
+    assert_matches!(refused(JoinRefusal::Isolated), JoinCause::TooFewVoters { up: 1, .. });
 }
 
 #[test]

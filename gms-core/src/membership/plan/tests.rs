@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::testing::*;
 
@@ -152,7 +154,7 @@ fn a_silent_member_waits_for_running_checks() {
     test.running = Some(at(1_500));
     assert_eq!(test.plan(), Plan::Wait(Some(at(1_500))));
     test.running = Some(at(1_501));
-    assert!(matches!(test.plan(), Plan::Ready(_)));
+    assert_matches!(test.plan(), Plan::Ready(_));
 }
 
 #[test]
@@ -206,10 +208,10 @@ fn one_death_waits_for_another_proof() {
     test.proof_expected_until = Some(at(2_000));
     assert_eq!(test.plan(), Plan::Wait(Some(at(2_000))));
     test.proof_expected_until = Some(test.facts.now);
-    assert!(matches!(test.plan(), Plan::Ready(_)));
+    assert_matches!(test.plan(), Plan::Ready(_));
     test.proof_expected_until = Some(at(2_000));
     test.ask(ChangeRequest::Leave(id(4)));
-    assert!(matches!(test.plan(), Plan::Ready(_)));
+    assert_matches!(test.plan(), Plan::Ready(_));
 }
 
 #[test]
@@ -249,7 +251,7 @@ fn voters_without_a_view_do_not_count() {
     test.condemn(1, Verdict::Gone);
     assert_eq!(test.plan(), Plan::Wait(None), "m2 may never have received its view");
     test.facts.hears(1_260, 2, 1);
-    assert!(matches!(test.plan(), Plan::Ready(_)));
+    assert_matches!(test.plan(), Plan::Ready(_));
 }
 
 #[test]

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::evidence::Accusation;
 use crate::model::request::{Kind, Requests, RoleRequest};
@@ -97,7 +99,7 @@ fn an_isolated_owner_blocks_its_role_for_r() {
     test.hear(20_000 + R * 2 - 1, None);
     assert_eq!(owner_after(&test, &test.empty()), None);
     test.hear(20_000 + R * 2, None);
-    assert!(matches!(owner_after(&test, &test.empty()), Some(Owner::Member(_))));
+    assert_matches!(owner_after(&test, &test.empty()), Some(Owner::Member(_)));
 }
 
 #[test]
@@ -128,7 +130,7 @@ fn a_block_ends_when_the_last_owner_stops() {
     }
     let stops = [gives_up(owner), removed(Verdict::Silent, Reason::Silent)];
     for change in &stops {
-        assert!(matches!(owner_after(&test, change), Some(Owner::Member(next)) if next != id(owner)));
+        assert_matches!(owner_after(&test, change), Some(Owner::Member(next)) if next != id(owner));
     }
     test.tracker.handle_view_installed(&test.facts, Some(&before));
     assert_eq!(owner_after(&test, &stops[0]), None, "a skipped view may have named another owner");

@@ -1,5 +1,7 @@
 mod stops;
 
+use std::assert_matches;
+
 use super::*;
 use crate::model::job::AnyOrder;
 
@@ -184,11 +186,11 @@ fn failures_wait_ever_longer_and_planned_stops_cost_no_attempt() {
     assert_eq!(ran(&mut planner, &mut progress, 20, Outcome::Exited(1)), (20, 1));
     // `take` decides at time 0.
     assert_eq!(agreed(&mut planner, &mut progress, 20), Step::Wait(Some(21)));
-    assert!(matches!(agreed(&mut planner, &mut progress, 21), Step::Run(Run { attempt: 2, .. })));
+    assert_matches!(agreed(&mut planner, &mut progress, 21), Step::Run(Run { attempt: 2, .. }));
     take(&mut progress, planner.stop().unwrap());
     assert_eq!(ran(&mut planner, &mut progress, 22, Outcome::TimedOut), (20, 3));
     assert_eq!((progress.retry.unwrap().at_ms, progress.notices[0]), (42, None));
-    assert!(matches!(agreed(&mut planner, &mut progress, 30), Step::Run(Run { slot_ms: 30, .. })));
+    assert_matches!(agreed(&mut planner, &mut progress, 30), Step::Run(Run { slot_ms: 30, .. }));
     assert_eq!((progress.last.unwrap().1, progress.finished), (Outcome::TimedOut, 1));
 }
 
@@ -232,7 +234,7 @@ fn an_owner_that_missed_a_lower_wire_version_resumes() {
     order(&mut progress, AnyOrder::Pause, 11);
     assert_eq!(agreed(&mut planner, &mut progress, 12), Step::Wait(None));
     let mut raised_again = Progress { paused_ms: None, ..progress.renewed(progress.version) };
-    assert!(matches!(agreed(&mut planner, &mut raised_again, 20), Step::Run(Run { slot_ms: 20, .. })));
+    assert_matches!(agreed(&mut planner, &mut raised_again, 20), Step::Run(Run { slot_ms: 20, .. }));
 }
 
 #[test]

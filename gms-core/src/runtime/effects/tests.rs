@@ -1,5 +1,7 @@
 //! Effects over the network in memory.
 
+use std::assert_matches;
+
 use super::*;
 use crate::message::codec::{decode_check_request, decode_datagram, decode_frame, encode_check_answer};
 use crate::testing::*;
@@ -165,7 +167,7 @@ async fn a_stopped_probe_reports_nothing() {
         let Incoming::Check { handle, .. } = question else { panic!("{question:?}") };
         peer.answer_check(handle, encode_check_answer(&CheckAnswer::Ok).into()).await;
     }
-    assert!(matches!(report(&mut effects).await, Completion::ProbeDone { probe: ProbeId(2), .. }));
+    assert_matches!(report(&mut effects).await, Completion::ProbeDone { probe: ProbeId(2), .. });
     let mut rest = Vec::new();
     while effects.is_busy() {
         tokio::task::yield_now().await;
@@ -183,5 +185,5 @@ async fn after_a_reset_nothing_of_before_is_reported() {
     effects.reset();
     assert!(!effects.is_busy());
     effects.send_frame(FrameToken(2), Destination::Address(addr(9)), &frame(1), LONG);
-    assert!(matches!(report(&mut effects).await, Completion::FrameFailed { token: FrameToken(2), .. }));
+    assert_matches!(report(&mut effects).await, Completion::FrameFailed { token: FrameToken(2), .. });
 }

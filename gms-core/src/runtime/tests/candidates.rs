@@ -1,5 +1,7 @@
 //! Candidates with reports, priorities and schedules.
 
+use std::assert_matches;
+
 use super::*;
 use crate::ForgetError;
 use crate::roles::{Cause, Outcome, Planner, Report, Step, Unfit};
@@ -109,5 +111,5 @@ async fn a_free_lock_without_coordinator_is_undecided() {
     let claim = gms.claim(ClaimRequest::lock("l")).await.unwrap();
     assert_eq!(claim.state().unwrap().obstacle, Some(ClaimError::Undecided));
     // A successor may be quick enough to grant it.
-    assert!(matches!(gms.try_lock("other").await, Ok(_) | Err(ClaimError::Undecided)));
+    assert_matches!(gms.try_lock("other").await, Ok(_) | Err(ClaimError::Undecided));
 }

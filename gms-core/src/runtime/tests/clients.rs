@@ -1,5 +1,7 @@
 //! Claims that members make for clients.
 
+use std::assert_matches;
+
 use super::*;
 use crate::ClientClaim;
 
@@ -97,7 +99,7 @@ async fn a_member_owns_a_thousand_roles() {
     let run = |n| m1.role(format!("job-{n}")).unwrap().run(Duration::ZERO, |_| async { Ok(()) });
     let mut jobs: tokio::task::JoinSet<_> = (0..1_000).map(run).collect();
     until(&m0, |view| view.roles().iter().filter(|role| role.member().is_some()).count() == 1_000).await;
-    assert!(matches!(m0.limit_wire_version(Some(WireVersion(1))).await, Err(CommandError::WireVersion(_))));
+    assert_matches!(m0.limit_wire_version(Some(WireVersion(1))).await, Err(CommandError::WireVersion(_)));
     jobs.shutdown().await;
     until(&m0, |view| view.roles().is_empty() && view.wire_versions().contain(WireVersion(1))).await;
 }

@@ -1,5 +1,6 @@
 //! Members that join, leave, die, are cut off and come back.
 
+use std::assert_matches;
 use std::sync::Mutex;
 
 use super::*;
@@ -187,7 +188,7 @@ async fn a_reader_that_never_reads_holds_nobody() {
     let status = m0.gms.status().await.expect("its loop runs");
     // On a slow machine, the rest after the founding is over by now.
     assert!(matches!(status.state, State::Resting | State::Member), "{:?}", status.state);
-    assert!(matches!(m0.events.next().await, Some(Event::Lagged(missed)) if missed >= 5));
+    assert_matches!(m0.events.next().await, Some(Event::Lagged(missed)) if missed >= 5);
 }
 
 //= docs/protocol.md#vw-18
@@ -256,7 +257,7 @@ async fn one_whose_seeds_do_not_answer_says_so() {
         Err(JoinError::Failed(failure)) => assert_eq!(failure.seeds[0].0, seed(0)),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(gms.stopped().await, StopReason::JoinFailed(_)));
+    assert_matches!(gms.stopped().await, StopReason::JoinFailed(_));
 }
 
 #[gms_lab::test]

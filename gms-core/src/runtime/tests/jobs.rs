@@ -1,5 +1,6 @@
 //! Jobs under `serve` and `run`, and a shutdown that waits for them.
 
+use std::assert_matches;
 use std::future::pending;
 use std::sync::Weak;
 
@@ -87,7 +88,7 @@ async fn only_serve_forgives_a_failure_while_stopping() {
         soon(job.turn().handover_asked()).await;
         job.result.send(Err("interrupted".into())).unwrap();
     }
-    assert!(matches!(run.error().await, JobError::Failed { .. }));
+    assert_matches!(run.error().await, JobError::Failed { .. });
     until_unowned(&gms).await;
     gms.undrain().await.unwrap();
     let (again, _other) = (served.next().await, served.next().await);
@@ -171,7 +172,7 @@ async fn a_failed_shard_cancels_the_others() {
     let (failing, other) = (jobs.next().await, jobs.next().await);
     let name = failing.turn().role().to_owned();
     failing.result.send(Err("disk full".into())).unwrap();
-    assert!(matches!(jobs.error().await, JobError::Failed { role, .. } if role == name));
+    assert_matches!(jobs.error().await, JobError::Failed { role, .. } if role == name);
     assert!(other.result.is_closed());
     until_unowned(&gms).await;
 }
@@ -191,7 +192,7 @@ async fn a_stopped_member_says_why() {
     let both = [Jobs::of_role(&gms, Duration::MAX), Jobs::of_shards(&gms, 2)];
     gms.abort();
     for jobs in both {
-        assert!(matches!(jobs.error().await, JobError::Stopped(StopReason::Aborted)));
+        assert_matches!(jobs.error().await, JobError::Stopped(StopReason::Aborted));
     }
 }
 
@@ -206,7 +207,7 @@ async fn another_shard_count_is_an_error() {
     let second = start(&network, 1).await;
     let jobs = Jobs::of_shards(&second, 2);
     network.heal();
-    assert!(matches!(jobs.error().await, JobError::Role(RoleError::ShardCount { asked: 2, there: 1, .. })));
+    assert_matches!(jobs.error().await, JobError::Role(RoleError::ShardCount { asked: 2, there: 1, .. }));
 }
 
 #[gms_lab::test]

@@ -1,5 +1,7 @@
 //! What a member refuses to start with, and what it says for itself when it started.
 
+use std::assert_matches;
+
 use super::cluster::last_event;
 use super::*;
 use crate::config::Config;
@@ -41,7 +43,7 @@ async fn settings_out_of_bounds_are_named() {
 async fn a_refused_start_closes_the_transport() {
     let network = MemoryNetwork::new();
     let result = Gms::builder("").start(network.bind(addr(0))).await;
-    assert!(matches!(result, Err(StartError::Config(_))));
+    assert_matches!(result, Err(StartError::Config(_)));
     assert!(!network.is_bound(addr(0)));
 }
 
@@ -80,7 +82,7 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
     let bytes = encoded_datagram(&Datagram { head, body });
     stranger.send(&mut vec![Outgoing { to: addr(0), bytes: bytes.into() }]).await.expect("it is open");
     assert_eq!(timeout(LONG, gms.stopped()).await, Ok(StopReason::Aborted));
-    assert!(matches!(gms.joined().await, Err(JoinError::Stopped(StopReason::Aborted))));
+    assert_matches!(gms.joined().await, Err(JoinError::Stopped(StopReason::Aborted)));
     assert_eq!(gms.status().await, Err(CommandError::Stopped));
     soon(last_event(events)).await;
     let closed = async {

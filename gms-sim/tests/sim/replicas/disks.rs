@@ -3,6 +3,8 @@
 //! Each scenario file here has a function that recognizes its wrong outcome. The tests in `planted`
 //! show that the matching bug brings that outcome about.
 
+use std::assert_matches;
+
 use super::*;
 use crate::files::load;
 
@@ -157,7 +159,7 @@ fn an_interrupted_command_lets_nobody_resume_later() {
     world.each([0, 1, 3], restart);
     world.pass(T * 3);
     for _ in 0..13 {
-        assert!(matches!(world.with_engine(3, Engine::bootstrap), Ok(BootstrapProgress::Waiting(_))));
+        assert_matches!(world.with_engine(3, Engine::bootstrap), Ok(BootstrapProgress::Waiting(_)));
         world.pass(T / 4);
     }
     world.pass(T * 6);

@@ -1,5 +1,7 @@
 //! Tests replicas beside a host that was set up wrongly: without `--join`, or with a copied directory.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Returns three replicas without invariants, which would object to the second cluster itself.
@@ -55,7 +57,7 @@ fn restarted_voters_prefer_their_own_cluster() {
     world.start_changed(3, |setup| {
         setup.replica.as_mut().unwrap().reunite = gms_core::internal::Reunite::Never
     });
-    assert!(matches!(bootstrap(&mut world, 3), Ok(BootstrapProgress::Founded { .. })));
+    assert_matches!(bootstrap(&mut world, 3), Ok(BootstrapProgress::Founded { .. }));
     world.wait(T * 3, |world| world.has_lease(3));
     world.inflict(Fault::Heal);
     restart_beside_another_cluster(&mut world);

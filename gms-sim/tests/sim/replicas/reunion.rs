@@ -3,6 +3,7 @@
 //! Most worlds here have no invariants, which would object to the second cluster itself. The days of
 //! the kinds `reunions` and `members-only` have them.
 
+use std::assert_matches;
 use std::panic::catch_unwind;
 
 use gms_core::Token;
@@ -323,7 +324,7 @@ fn a_site_restarts_beside_strangers() {
     world.each(site, |host| Fault::Crash { host });
     start_in_site(&mut world, 3, &site);
     world.pass(T * 20);
-    assert!(matches!(report(&mut world, 3).waits_for, Some(Wait::OtherSite(_))));
+    assert_matches!(report(&mut world, 3).waits_for, Some(Wait::OtherSite(_)));
     start_in_site(&mut world, 4, &site);
     world.wait(T * 4, |world| turns(world).len() == 2);
     assert_eq!(world.view(0).token(), production);

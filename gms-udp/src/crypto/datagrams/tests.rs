@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
@@ -188,7 +189,7 @@ fn strangers_get_no_answer_and_holders_of_a_fingerprint_a_bounded_number() {
     assert_eq!(answers, ANSWERS as usize);
     assert!(b.peers.is_empty() && b.senders.is_empty());
     let later = Timestamp::from_millis(1000);
-    assert!(matches!(b.open(later, addr(A), &mut sealed), Opened::Introduction(_)));
+    assert_matches!(b.open(later, addr(A), &mut sealed), Opened::Introduction(_));
 }
 
 #[test]

@@ -93,6 +93,7 @@ fn levels_off(samples: &[u64], allowance: u64, what: &str) -> Verdict {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::Read as _;
     use std::net::{TcpListener, TcpStream};
     use std::os::fd::AsRawFd as _;
@@ -115,10 +116,10 @@ mod tests {
     fn only_a_rising_floor_is_a_leak() {
         let judge =
             |count, value: fn(u64) -> u64| levels_off(&(0..count).map(value).collect::<Vec<_>>(), 10, "it");
-        assert!(matches!(judge(60, |round| 20 + round / 3), Verdict::Broken(_)));
+        assert_matches!(judge(60, |round| 20 + round / 3), Verdict::Broken(_));
         assert_eq!(judge(60, |round| round.min(20)), Verdict::Held(20.0));
         assert_eq!(judge(60, |round| 20 + round % 2 * round), Verdict::Held(0.0));
-        assert!(matches!(judge(60, |round| 20 + round / 10), Verdict::Exempt(_)));
-        assert!(matches!(judge(11, |_| 20), Verdict::Exempt(_)));
+        assert_matches!(judge(60, |round| 20 + round / 10), Verdict::Exempt(_));
+        assert_matches!(judge(11, |_| 20), Verdict::Exempt(_));
     }
 }

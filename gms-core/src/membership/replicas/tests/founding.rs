@@ -1,5 +1,7 @@
 //! When a replica may resume, call and found, and what its roll call waits for.
 
+use std::assert_matches;
+
 use fastrand::Rng;
 
 use super::super::ReplicaSetup;
@@ -168,7 +170,7 @@ fn an_order_lapses_unless_it_is_renewed() {
 #[test]
 fn dns_vouches_only_after_its_lag_and_a_whole_lookup() {
     let mut founder = Founder { lookup_ms: 700, ..Founder::trusting(T * 5) };
-    assert!(matches!(founder.until(Permission::Call, AGREE), Some(2_100..=4_100)));
+    assert_matches!(founder.until(Permission::Call, AGREE), Some(2_100..=4_100));
     assert_eq!(founder.until(Permission::Found, AGREE), Some(5_800));
 }
 
@@ -190,7 +192,7 @@ fn dns_vouches_only_for_a_complete_roll() {
 #[test]
 fn dns_gives_durable_voters_time_to_return() {
     let mut founder = Founder { list: list_of(7), wants_durable: true, ..Founder::trusting(T) };
-    assert!(matches!(founder.until(Permission::Call, AGREE), Some(60_100..=62_100)));
+    assert_matches!(founder.until(Permission::Call, AGREE), Some(60_100..=62_100));
 }
 
 fn naming(lost: &[SocketAddr]) -> Founder {
