@@ -25,10 +25,11 @@ impl Example {
     }
 
     pub(crate) fn start(&mut self, args: &[&str]) {
-        // Cargo puts examples beside the folder of the tests.
-        let program = std::env::current_exe().unwrap().parent().unwrap().join("../examples").join(self.name);
-        let mut command = Command::new(program);
-        let mut child = command.args(args).stdout(Stdio::piped()).spawn().expect("cargo build --examples");
+        // Cargo puts examples into the profile's folder, and does not promise how deep below it a test lies.
+        let test = std::env::current_exe().unwrap();
+        let mut places = test.ancestors().map(|folder| folder.join("examples").join(self.name));
+        let program = places.find(|path| path.is_file()).expect("cargo build --examples");
+        let mut child = Command::new(program).args(args).stdout(Stdio::piped()).spawn().unwrap();
         let (place, sender) = (self.processes.len(), self.sender.clone());
         let stdout = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
