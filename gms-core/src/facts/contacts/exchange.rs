@@ -23,7 +23,7 @@ const SENT_MEMORY: usize = 32;
 /// Allowance for scheduling delays. A datagram counts as lost after two slow round trips plus this.
 const TRANSIT_MARGIN: Duration = Duration::from_millis(20);
 /// Lower bound on the ratio of two clocks' rates, if each is off by at most a tenth.
-const SLOWEST_CLOCK: f32 = 0.8;
+const SLOWEST_CLOCK: f64 = 0.8;
 /// Number of peer states whose newest ack is kept: an older view, our view with and without an
 /// accepted change, the next view, and one spare.
 const ACK_MEMORY: usize = 5;
@@ -191,7 +191,7 @@ impl Exchange {
         let shown = Shown { view: header.view, accepted: header.accepted };
         planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
-        Some(Proof { sent, uncounted: held.mul_f32(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
+        Some(Proof { sent, uncounted: held.mul_f64(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
     }
 
     /// Samples outbound loss: checks that the ack covers the newest datagram that should have
