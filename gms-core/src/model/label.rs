@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+
 /// A role's name for people to read: in quotes and with escapes if it has spaces or characters that
 /// a reader would miss.
 ///
@@ -27,9 +29,8 @@ pub(crate) fn appearance(name: &str) -> String {
 }
 
 fn is_visible(c: char) -> bool {
-    // The standard library escapes what is not printable. It also escapes an accent, unless a
-    // letter comes first.
-    c.is_ascii_graphic() || format!("a{c}").escape_debug().count() == 2
+    // `Other` has the characters for control and formatting, and the private and unassigned ones.
+    c.is_ascii_graphic() || c.general_category_group() != GeneralCategoryGroup::Other
 }
 
 #[cfg(test)]
@@ -38,7 +39,7 @@ mod tests {
 
     #[test]
     fn only_misleading_names_are_quoted() {
-        for plain in ["backup", "nightly backup", "tenants/7", "it's", "cafe\u{301}", "备份"] {
+        for plain in ["backup", "nightly backup", "tenants/7", "it's", "cafe\u{301}", "备份", "जेल"] {
             assert_eq!(label(plain), plain);
         }
         for (name, shown) in [
