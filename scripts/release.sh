@@ -44,7 +44,7 @@ command -v dh >/dev/null || fail "debhelper is missing: apt-get install debhelpe
 tools=$target/release-tools
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
 export PATH=$tools/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1
-pip install --quiet cargo-zigbuild==0.24.0 ziglang==0.17.0
+pip install --quiet cargo-zigbuild==0.25.1 ziglang==0.17.1
 
 triple=$(rustc --print host-tuple)
 # Fat LTO makes the program a little faster and smaller. It adds minutes to each link, so `--release` alone has thin LTO.

@@ -10,6 +10,7 @@ tools=$(realpath -m "${1:?name a folder for the tools}")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export PATH=$tools/rust/bin:$tools/zig/bin:$PATH CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/cross
 macos=aarch64-apple-darwin windows=x86_64-pc-windows-msvc
+# The Rust from conda-forge is older than the workspace asks for. Raise its version below when the code needs more.
 flags=(--locked --ignore-rust-version)
 
 has_library() { [ -d "$(rustc --print target-libdir --target "$1")" ]; }
@@ -17,9 +18,9 @@ has_library() { [ -d "$(rustc --print target-libdir --target "$1")" ]; }
 case ${2:-} in
     install)
         [ -x "$tools/zig/bin/pip" ] || python3 -m venv "$tools/zig"
-        "$tools/zig/bin/pip" install --quiet cargo-zigbuild==0.24.1 ziglang==0.17.1
+        "$tools/zig/bin/pip" install --quiet cargo-zigbuild==0.25.1 ziglang==0.17.1
         if has_library $macos && has_library $windows; then exit; fi
-        # micromamba leaves the user's toolchain alone. Its Rust is older than the workspace asks for.
+        # micromamba leaves the user's toolchain alone.
         command -v micromamba >/dev/null || exec rustup target add $macos $windows
         micromamba create --quiet --yes --prefix "$tools/rust" --channel conda-forge --no-deps \
             {rust,rust-std-{"$(rustc --print host-tuple)",$macos,$windows}}=1.96.0
