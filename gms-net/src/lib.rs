@@ -8,9 +8,13 @@
 //! Against floods, [`admission`] limits connections and [`answers`] limits responses. [`counters`]
 //! and [`drops`] keep statistics. [`strangers`] recognizes a peer that uses the other transport.
 //!
+//! [`accounts`] tells which user of this host is at the other end of a socket. The HTTP API and its client use
+//! that too.
+//!
 //! To detect crashes, [`watch`] holds a TCP connection that closes when the peer dies. [`fault`]
 //! and, on Linux, [`error_queue`] interpret socket errors.
 
+pub mod accounts;
 pub mod admission;
 pub mod answers;
 // Many datagrams in one system call. Public only so that gms-udp and gms-bench can share it.

@@ -5,7 +5,7 @@ mod linux;
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{BorrowedFd, OwnedFd};
 
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 pub(crate) use linux::*;
@@ -15,6 +15,25 @@ pub(crate) use portable::*;
 /// Maximum number of datagrams per system call. Each datagram needs its own buffer, and 32 already
 /// save up to 97 % of the calls.
 pub const BATCH: usize = 32;
+
+/// Opens a socket of `sock_diag(7)`.
+///
+/// `gms_portable` keeps it, because most tests of the portable code run members without a key.
+#[cfg(target_os = "linux")]
+pub(crate) fn sock_diag() -> io::Result<OwnedFd> {
+    use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
+    Ok(socket_with(
+        AddressFamily::NETLINK,
+        SocketType::DGRAM,
+        SocketFlags::CLOEXEC,
+        Some(netlink::SOCK_DIAG),
+    )?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn sock_diag() -> io::Result<OwnedFd> {
+    Err(io::ErrorKind::Unsupported.into())
+}
 
 fn send_first<'a>(
     socket: BorrowedFd<'_>,
