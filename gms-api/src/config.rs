@@ -106,7 +106,7 @@ pub struct Config {
     /// Its Unix socket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub socket: Option<String>,
-    /// `--operators`, or `everyone`.
+    /// `--operators`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators: Option<String>,
     /// `--tls-key`.

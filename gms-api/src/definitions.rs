@@ -34,6 +34,6 @@ pub struct Definitions {
     pub untold: Vec<String>,
     /// Members that did not answer, or were not asked because the job has more than 64.
     pub silent: Vec<String>,
-    /// Members that refused, because they have `--operators` and the member that asks has none.
+    /// Members that refused, because the member that asks would show the commands to all its clients.
     pub withheld: Vec<String>,
 }

@@ -68,7 +68,7 @@ pub struct PastRun {
     /// How much it wrote to stdout and stderr.
     #[serde(default)]
     pub output_bytes: u64,
-    /// Who ran it: `operator`, `user:NAME`, or `anyone` for a client of the port. A member with `--operators` sets it.
+    /// Who ran it: `operator`, `user:NAME`, or `anyone` for an unknown user. It is absent with `--operators everyone`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claimant: Option<String>,
 }

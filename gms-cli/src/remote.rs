@@ -1,7 +1,7 @@
 //! Builds the HTTP client with which a command reaches the member at `--at`, and explains its errors.
 //!
-//! The Debian package's member also has a Unix socket, where it knows the calling user. Commands fall back to
-//! that if the default port is closed, or if the same member's port refuses a write.
+//! The Debian package's member also has a Unix socket. Commands use that if the default port is closed. Writes
+//! prefer it to the same member's port: it needs no secret, and shows the caller's groups and its death.
 
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
@@ -44,7 +44,7 @@ pub(crate) fn located(at: &At) -> At {
 
 /// A client for commands that only read.
 pub(crate) fn reader(at: &At) -> Result<Blocking, Failure> {
-    Ok(writer(at, &Secret { http_secret: None })?.member)
+    blocking(client(at, &Secret { http_secret: None })?)
 }
 
 /// A reader that asks only the first address in `--at`, for commands where another member's answer would mislead.
@@ -53,78 +53,42 @@ pub(crate) fn first_reader(at: &At) -> Result<Blocking, Failure> {
 }
 
 /// A client for commands that change something.
-pub(crate) fn writer(at: &At, secret: &Secret) -> Result<Writer, Failure> {
-    let member = Blocking::new(client(at, secret)?).map_err(|error| {
-        Failure::fault(format!("no runtime can be started ({error}): look at the limits of this process"))
-    })?;
-    Ok(Writer { member, socket: LocalSocket::new(at.timeout, secret) })
-}
-
-/// A client for writes. Its inner client is private, so that no request can skip the fallback to the socket.
-pub(crate) struct Writer {
-    member: Blocking,
-    socket: LocalSocket,
-}
-
-impl Writer {
-    /// Makes one request. If the member's port refuses it, it goes to that member's socket.
-    pub(crate) fn ask<T>(&self, request: impl AsyncFn(&Client) -> Result<T, Error>) -> Result<T, Error> {
-        self.member.ask(async |client| match request(client).await {
-            Err(error) => {
-                let socket = self.socket.instead_of(client, &error).await.ok_or(error)?;
-                request(socket).await
-            }
-            answer => answer,
-        })
+pub(crate) fn writer(at: &At, secret: &Secret) -> Result<Blocking, Failure> {
+    let member = blocking(client(at, secret)?)?;
+    let Some(socket) = LocalSocket::new(at.timeout, secret) else { return Ok(member) };
+    if !member.ask(async |port| socket.has_member_of(port).await) {
+        return Ok(member);
     }
+    blocking(client(&At { at: format!("{},{}", package_socket(), at.at), ..at.clone() }, secret)?)
+}
+
+fn blocking(client: Client) -> Result<Blocking, Failure> {
+    Blocking::new(client).map_err(|error| {
+        Failure::fault(format!("no runtime can be started ({error}): look at the limits of this process"))
+    })
 }
 
 /// The package's socket, which takes writes without a secret.
 pub(crate) struct LocalSocket {
-    client: Client,
-    /// Whether the user gave `--http-secret`.
-    has_secret: bool,
+    pub(crate) client: Client,
 }
 
 impl LocalSocket {
-    pub(crate) fn new(timeout: Duration, secret: &Secret) -> Self {
-        Self {
-            client: Client::new(&package_socket()).with_timeout(timeout),
-            has_secret: secret.http_secret.is_some(),
-        }
+    /// Returns `None` without the package, or if the user has given a secret for the port.
+    pub(crate) fn new(timeout: Duration, secret: &Secret) -> Option<Self> {
+        let is_wanted = secret.http_secret.is_none() && package::has(package::SOCKET);
+        is_wanted.then(|| Self { client: Client::new(&package_socket()).with_timeout(timeout) })
     }
 
-    /// The socket's client, if `port` has refused a write for want of a secret, and its first address leads to the same member.
-    pub(crate) async fn instead_of(&self, port: &Client, error: &Error) -> Option<&Client> {
-        let ErrorKind::Refused(problem) = &error.kind else { return None };
-        // A wrong secret is a mistake that the user must hear of.
-        let lacks_secret = problem.status == 401 && !self.has_secret;
-        let is_forbidden = problem.status == 403;
-        if !(lacks_secret || is_forbidden) {
-            return None;
-        }
-        self.of_same_member(port).await
-    }
-
-    /// The socket's client for taking jobs and locks, if `--operators` limits privileges to a Unix group.
-    /// Only the socket identifies the caller: over TCP, even root is anonymous.
-    pub(crate) async fn preferred_to(&self, port: &Client) -> Option<&Client> {
-        if self.has_secret || !package::has(package::SOCKET) {
-            return None;
-        }
-        // The timeout is short, so that a frozen local member can't delay a request to another member.
-        let config = self.client.clone().with_timeout(LOCAL_TIMEOUT).config().await.ok()?;
-        let has_operators = config.operators.is_some_and(|group| group != "everyone");
-        if has_operators { self.of_same_member(port).await } else { None }
-    }
-
-    /// The socket's client, if the socket and the first address of `port` lead to the same member.
-    async fn of_same_member(&self, port: &Client) -> Option<&Client> {
-        let id = async |client: &Client| {
+    /// Whether the socket and the first address of `port` lead to the same member.
+    pub(crate) async fn has_member_of(&self, port: &Client) -> bool {
+        let id = async |client: &Client, timeout| {
             let first_address = client.split().swap_remove(0);
-            Some(gms_api::internal::peek_view(&first_address.with_timeout(ID_TIMEOUT)).await.ok()?.id)
+            Some(gms_api::internal::peek_view(&first_address.with_timeout(timeout)).await.ok()?.id)
         };
-        (id(&self.client).await? == id(port).await?).then_some(&self.client)
+        // The timeout is short, so that a frozen local member can't delay a request to another member.
+        let Some(own) = id(&self.client, LOCAL_TIMEOUT).await else { return false };
+        id(port, ID_TIMEOUT).await == Some(own)
     }
 }
 
@@ -181,6 +145,8 @@ impl From<Error> for Failure {
                     "this user may not use {at}: use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
                 )
             }
+            // The client has refused to connect, and names the step itself.
+            ErrorKind::Unreachable(why) if why.kind() == std::io::ErrorKind::Other => error.to_string(),
             ErrorKind::Unreachable(why) if is_beyond_loopback(at) && why.kind() == ConnectionRefused => {
                 format!(
                     "no member answers at {at} (connection refused): by default a member's API listens only on loopback, so \

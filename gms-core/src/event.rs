@@ -59,6 +59,9 @@ pub enum Misfit {
     /// The path to the peer carries small datagrams, but not those that the transport needs.
     #[error("answers small packets, but the path drops the 1200-byte datagrams that QUIC needs")]
     Mtu,
+    /// Neither has a key or certificates, and one does not admit the other's Unix user.
+    #[error("runs as another user, and one of the two members admits only its operators")]
+    User,
 }
 
 impl Misfit {
@@ -68,7 +71,7 @@ impl Misfit {
         match self {
             Self::Family => Some(IP_VERSION_STEP),
             Self::Mtu => Some(MTU_STEP),
-            Self::Transport | Self::Cluster | Self::Certificate | Self::Key => None,
+            Self::Transport | Self::Cluster | Self::Certificate | Self::Key | Self::User => None,
         }
     }
 }

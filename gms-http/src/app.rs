@@ -9,9 +9,9 @@ use std::time::Duration;
 use gms_core::CommandError;
 use gms_core::clients::CLAIMS_MAX;
 use gms_core::event::{Status, Warning};
+use gms_net::accounts::Accounts;
 use tokio::sync::{oneshot, watch};
 
-use crate::accounts::Accounts;
 use crate::archive::Archive;
 use crate::backlog::Backlog;
 use crate::claims::{Claims, Proofs, open_files_max};
@@ -19,6 +19,7 @@ use crate::control::Control;
 use crate::lookups::Lookups;
 use crate::problem::Problem;
 use crate::runs::RunKeeper;
+use crate::secret::Secret;
 use crate::tls::Identity;
 pub(crate) use survey::{Age, Surveys};
 
@@ -100,7 +101,7 @@ pub(crate) struct Access {
     pub(crate) writes: Writes,
     /// Its holders are operators, also where writes don't need it. A client that fails over must keep its
     /// rights.
-    pub(crate) secret: Option<String>,
+    pub(crate) secret: Option<Secret>,
     /// Whether the listener is on loopback.
     pub(crate) is_local: bool,
     /// Its port, unless the routes are mounted in another server.
@@ -109,7 +110,7 @@ pub(crate) struct Access {
 
 impl Access {
     /// An unknown address counts as public.
-    pub(crate) fn new(addr: Option<SocketAddr>, secret: Option<String>) -> Self {
+    pub(crate) fn new(addr: Option<SocketAddr>, secret: Option<Secret>) -> Self {
         let is_local = addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
         let without = if is_local { Writes::Anyone } else { Writes::Nobody };
         Self {
@@ -121,14 +122,16 @@ impl Access {
     }
 }
 
-/// Who may write.
-#[derive(Clone, PartialEq, Eq)]
-#[cfg_attr(test, derive(Debug))]
+/// Who may write at all. Of these, only operators give commands.
+///
+/// A secret or an address beyond loopback also stops root. Such a port may be behind a relay that runs as root,
+/// such as the forwarder of a container's port.
+#[derive(Clone, Debug)]
 pub(crate) enum Writes {
     /// Every program that reaches the listener.
     Anyone,
     /// Clients that send this secret.
-    Bearer(String),
+    Bearer(Secret),
     Nobody,
 }
 
@@ -157,8 +160,8 @@ impl Limits {
     /// quarter free.
     pub(crate) fn of(access: &Access) -> Self {
         let usual = Self::default();
-        let wanted = if access.writes == Writes::Nobody { usual.strangers } else { CLAIMS_MAX };
-        let is_public = !access.is_local && access.writes != Writes::Anyone;
+        let wanted = if matches!(access.writes, Writes::Nobody) { usual.strangers } else { CLAIMS_MAX };
+        let is_public = !access.is_local && !matches!(access.writes, Writes::Anyone);
         let strangers = if is_public { usual.strangers } else { wanted };
         Self { strangers, connections: (open_files_max() / 4).clamp(usual.connections, wanted), ..usual }
     }

@@ -1,7 +1,7 @@
 //! Identifies the sender of an HTTP request, and decides whether it is an *operator*, who may give commands.
 //!
-//! With `--operators GROUP`, that takes the HTTP secret, or a connection to the Unix socket from root, the
-//! member's user or that group. Without the flag, every sender counts as one.
+//! The kernel names the user of a local caller, at the port as at the Unix socket. Operators are root, the
+//! member's own user, the group of `--operators`, and the holders of the HTTP secret.
 
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
@@ -9,18 +9,21 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use gms_net::accounts::{Accounts, Operators, identified};
 
-use crate::accounts::Accounts;
 use crate::app::App;
 use crate::connection::ConnectionState;
 use crate::peer::Peer;
 use crate::problem::Problem;
 use crate::runs::Party;
 
+/// The headers by which a proxy says that a request is not its own.
+const RELAYED: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
+
 /// The sender of a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Caller {
-    /// Its user, if it came to the socket.
+    /// Its user, if the kernel has named one.
     pub(crate) uid: Option<u32>,
     /// Its process, if it came to the socket from a PID namespace that the member sees.
     pub(crate) pid: Option<i32>,
@@ -31,26 +34,46 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(crate) fn of(accounts: &Accounts, head: &Parts, has_secret: bool) -> Self {
-        let socket = head.extensions.get::<Arc<Peer>>().map(|peer| &peer.socket);
-        // The kernel noted these at the connect, so the process can't have become another since.
-        let user = socket.and_then(|socket| socket.peer_cred().ok());
-        let has_operator_rights = |group: u32| {
-            socket.zip(user).is_some_and(|(socket, user)| {
-                let is_root_or_own_user = [0, rustix::process::geteuid().as_raw()].contains(&user.uid());
-                is_root_or_own_user
-                    || user.gid() == group
-                    || (accounts.peer_groups)(socket.as_fd()).is_ok_and(|groups| groups.contains(&group))
-            })
+    pub(crate) async fn of(accounts: &Accounts, head: &Parts, has_secret: bool) -> Self {
+        let mut caller = match (head.extensions.get::<Arc<Peer>>(), head.extensions.get::<ConnectionState>())
+        {
+            (Some(peer), _) => Self::at_socket(accounts, peer),
+            (None, Some(connection)) => Self::at_port(accounts, connection).await,
+            (None, None) => Self::default(),
         };
-        Self {
-            uid: user.map(|user| user.uid()),
-            pid: user.and_then(|user| user.pid()).filter(|pid| *pid > 0),
-            address: head.extensions.get::<ConnectionState>().and_then(|connection| connection.address),
-            has_secret,
-            is_operator: has_secret
-                || accounts.operators.as_ref().is_none_or(|(_, group)| has_operator_rights(*group)),
+        // A proxy may run as root, and must not lend that to its clients.
+        if RELAYED.iter().any(|name| head.headers.contains_key(*name)) {
+            caller = Self { address: caller.address, ..Self::default() };
         }
+        caller.has_secret = has_secret;
+        caller.is_operator |= has_secret || matches!(accounts.operators(), Operators::Everyone);
+        caller
+    }
+
+    /// The kernel noted the user and the groups at the connect, so the process can't have become another since.
+    fn at_socket(accounts: &Accounts, peer: &Peer) -> Self {
+        let Ok(process) = peer.socket.peer_cred() else { return Self::default() };
+        let is_in_group = || {
+            let Operators::Group(group) = accounts.operators() else { return false };
+            process.gid() == group.id
+                || (group.groups_of_peer)(peer.socket.as_fd()).is_ok_and(|groups| groups.contains(&group.id))
+        };
+        let uid = identified(process.uid());
+        Self {
+            uid,
+            pid: process.pid().filter(|pid| *pid > 0),
+            is_operator: uid.is_some_and(|uid| accounts.by_number(uid).unwrap_or_else(is_in_group)),
+            ..Self::default()
+        }
+    }
+
+    /// The kernel names no groups here, so those of the account database count.
+    async fn at_port(accounts: &Accounts, connection: &ConnectionState) -> Self {
+        let is_operator = match connection.uid {
+            Some(uid) => accounts.is_operator(uid).await,
+            None => false,
+        };
+        Self { uid: connection.uid, address: connection.address, is_operator, ..Self::default() }
     }
 
     /// The identity under which it owns jobs. A user has the same name on all hosts, but often another
@@ -58,27 +81,51 @@ impl Caller {
     pub(crate) async fn party(&self, app: &App) -> Party {
         match self.uid {
             _ if self.is_operator => Party::Operator,
-            Some(uid) => {
-                Party::User(app.extras.accounts.name_of(uid).await.unwrap_or_else(|| uid.to_string()))
-            }
+            Some(uid) => Party::User(app.extras.accounts.name(uid).await.unwrap_or_else(|| uid.to_string())),
             None => Party::Anyone,
         }
     }
 
-    /// Tells it how to become an operator.
-    pub(crate) fn refuse(&self, app: &App) -> Problem {
-        let group = app.extras.accounts.operators.as_ref().map_or("", |(name, _)| name);
-        let join = format!("use sudo, or join the group {group} and log in again");
-        let detail = match (self.uid, app.extras.config.as_ref().and_then(|it| it.socket.as_ref())) {
-            (Some(_), _) => format!("only operators may do this: {join}"),
-            (None, Some(socket)) => format!(
-                "only operators may do this, and the port can't tell who asks: add --at unix:{socket}. If you are no \
-                 operator, also {join}. A browser needs a member with --http-secret"
+    /// Says who was refused, and how to become an operator.
+    pub(crate) async fn refuse(&self, app: &App) -> Problem {
+        let detail = match self.uid {
+            Some(uid) => {
+                let name = app.extras.accounts.name(uid).await;
+                let user = describe(uid, name.as_deref());
+                format!("only operators may do this, and {user} is none: {}", step_for_user(app))
+            }
+            None => format!(
+                "only operators may do this, and the member can't tell which user asks: {}",
+                step_for_unknown(app)
             ),
-            (None, None) => "only operators may do this, and the port can't tell who asks: start the member \
-                             with --socket or --http-secret, and use that"
-                .into(),
         };
         Problem::new(StatusCode::FORBIDDEN, detail).with_code("operators_only")
+    }
+}
+
+/// Names a user for people.
+pub(crate) fn describe(uid: u32, name: Option<&str>) -> String {
+    name.map_or_else(|| format!("uid {uid}"), |name| format!("{name} (uid {uid})"))
+}
+
+fn step_for_user(app: &App) -> String {
+    match (app.extras.accounts.operators(), &app.extras.config) {
+        (Operators::Group(group), _) => {
+            format!("use sudo, or join the group {} and log in again", group.name)
+        }
+        (_, Some(_)) => {
+            "use sudo, or restart the member with --operators GROUP, for a group of that user".into()
+        }
+        (_, None) => "use sudo, or give the member Options::secret, and send that secret".into(),
+    }
+}
+
+fn step_for_unknown(app: &App) -> String {
+    match app.extras.config.as_ref().map(|config| &config.socket) {
+        Some(Some(socket)) => {
+            format!("on its host, add --at unix:{socket}; through a proxy, use a member with --http-secret")
+        }
+        Some(None) => "start it with --socket or --http-secret, and use that".into(),
+        None => "give it Options::secret, and send that secret".into(),
     }
 }

@@ -22,11 +22,18 @@ pub(crate) struct ConnectionState {
     is_known: Arc<AtomicBool>,
     /// The client's address, unless it came to the Unix socket.
     pub(crate) address: Option<SocketAddr>,
+    /// The user of a client that came to the port from this host, if the kernel has named it.
+    pub(crate) uid: Option<u32>,
 }
 
 impl ConnectionState {
     pub(crate) fn new() -> Self {
-        Self { usage: Arc::new(AtomicU8::new(Use::None as u8)), is_known: Arc::default(), address: None }
+        Self {
+            usage: Arc::new(AtomicU8::new(Use::None as u8)),
+            is_known: Arc::default(),
+            address: None,
+            uid: None,
+        }
     }
 
     /// Notes that the client may write, or knows the id of a claim on a job. Until then it is a *stranger*.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use arbitrary::Unstructured;
 use axum::Router;
 use gms_core::event::State;
+use gms_net::accounts::{Accounts, Operators};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
@@ -72,6 +73,7 @@ const BODIES: [&str; 9] = [
 const HOSTS: [&str; 6] =
     ["localhost", "127.0.0.1:7780", "[::1]", "evil.example", "127.0.0.1.evil.example:7780", ""];
 /// The first is right.
+const SECRET: &str = "secret";
 const SECRETS: [&str; 4] = ["Bearer secret", "", "Bearer secreT", "Basic secret"];
 const ORIGINS: [&str; 3] = ["", "origin: http://evil.example\r\n", "origin: null\r\n"];
 const TYPES: [&str; 3] = ["application/json", "text/plain", "application/x-www-form-urlencoded"];
@@ -92,11 +94,13 @@ struct Request {
 /// The interface panics or does not answer, an error does not say what is wrong, or the member does what the client may not ask for.
 pub fn http(input: &[u8]) {
     let input = &mut Unstructured::new(input);
-    let bearer = Writes::Bearer("secret".into());
+    let bearer = Writes::Bearer(SECRET.into());
     let doors = [(Writes::Anyone, true), (bearer.clone(), true), (bearer, false), (Writes::Nobody, false)];
     let (writes, is_local) = choose(input, &doors).clone();
     let state = *choose(input, &[State::Member, State::Isolated, State::Joining, State::Leaving]);
-    let (app, asked) = app(state);
+    let (mut app, asked) = app(state);
+    // The requests come through no socket, so their user is unknown.
+    app.extras.accounts = Accounts::new(Operators::Everyone, |_| None);
     app.backlog.push(&paused(1));
     // Otherwise a request for the event stream would never end.
     app.backlog.close();
@@ -164,7 +168,7 @@ fn anything(input: &mut Unstructured<'_>, writes: &Writes) -> Request {
     let bytes = input.bytes(input.len()).expect("as many are there").to_vec();
     let may_write = match writes {
         Writes::Anyone => true,
-        Writes::Bearer(secret) => bytes.windows(secret.len()).any(|part| part == secret.as_bytes()),
+        Writes::Bearer(_) => bytes.windows(SECRET.len()).any(|part| part == SECRET.as_bytes()),
         Writes::Nobody => false,
     };
     Request { bytes, is_whole: false, wants_body: false, may_write }

@@ -21,7 +21,6 @@
 //! `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
 //! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
 
-mod accounts;
 mod app;
 mod archive;
 mod backlog;
@@ -45,6 +44,7 @@ mod recorder;
 mod replicas;
 mod routes;
 mod runs;
+mod secret;
 mod server;
 mod sink;
 mod start;
@@ -61,7 +61,6 @@ pub use start::{router, serve};
 /// What the program `gms` needs beyond the public API. It may change in any release.
 #[doc(hidden)]
 pub mod daemon {
-    pub use crate::accounts::Accounts;
     pub use crate::app::{Extras, KeySource, Remarks};
     pub use crate::backlog::EventReader;
     pub use crate::control::hand_over;
@@ -69,6 +68,7 @@ pub mod daemon {
     pub use crate::health::metrics;
     pub use crate::recorder::Recorder;
     pub use crate::runs::RunKeeper;
+    pub use crate::secret::Secret;
     pub use crate::server::Serving;
     pub use crate::sink::{LineSink, LineWriter, Lines};
     pub use crate::start::serve_recorded;

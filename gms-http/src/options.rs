@@ -6,12 +6,13 @@ use std::path::Path;
 use crate::archive::{self, Archive};
 use crate::error::Error;
 use crate::runs::Store;
+use crate::secret::Secret;
 use crate::tls::Identity;
 
 /// Settings for [`serve`](crate::serve) and [`router`](crate::router).
 #[derive(Default)]
 pub struct Options {
-    pub(crate) secret: Option<String>,
+    pub(crate) secret: Option<Secret>,
     pub(crate) identity: Option<Identity>,
     pub(crate) archive: Archive,
     pub(crate) runs: Store,
@@ -23,7 +24,8 @@ impl Options {
         Self::default()
     }
 
-    /// Allows writes to those who send `Authorization: Bearer SECRET`. Reads stay open to all.
+    /// Allows writes only to those who send `Authorization: Bearer SECRET`, and makes them operators. Reads
+    /// stay open to all.
     ///
     /// # Errors
     ///
@@ -34,6 +36,12 @@ impl Options {
             return Err(Error::Secret);
         }
         Ok(Self { secret: Some(secret.into()), ..self })
+    }
+
+    /// Returns the handle through which a reload replaces the secret.
+    #[doc(hidden)]
+    pub fn shared_secret(&self) -> Option<Secret> {
+        self.secret.clone()
     }
 
     /// Makes [`serve`](crate::serve) speak HTTPS. A mounted router leaves TLS to your server.

@@ -223,6 +223,7 @@ impl Recorder {
         let answer = self.runs.answer(&self.gms);
         let work = async move {
             tokio::spawn(answer);
+            tokio::spawn(self.runs().compare_owners());
             while let Some(stamped) = tokio::select! {
                 biased;
                 next = events.next_stamped() => next,

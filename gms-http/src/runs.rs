@@ -74,9 +74,17 @@ pub(crate) enum Question {
         id: String,
         #[serde(default)]
         from: u64,
+        /// Whether the member that asks shows it only to operators. An embedded one has no other way to say so.
+        #[serde(default)]
+        is_guarded: bool,
     },
     /// The job's commands. The answer is null if the member that asks is not allowed to see them.
-    Definitions { role: String },
+    Definitions {
+        role: String,
+        /// As for `Output`.
+        #[serde(default)]
+        is_guarded: bool,
+    },
     /// Which users these jobs belong to. Each name may come with its owner at the member that asks.
     Owners { names: Vec<(String, Option<String>)> },
 }
@@ -103,8 +111,8 @@ pub struct RunKeeper {
     pub(crate) control: Arc<dyn Control>,
     pub(crate) name: String,
     pub(crate) store: Store,
-    /// Whether this member has `--operators`, and so tells its clients apart by user.
-    has_operators: bool,
+    /// Whether this member tells its clients apart by user. Only `--operators everyone` turns that off.
+    is_guarded: bool,
     /// Which user has asked to run each job here.
     register: Arc<Register>,
     /// Limits the concurrent questions about which user a job belongs to.
@@ -125,7 +133,7 @@ impl RunKeeper {
             control,
             name,
             store,
-            has_operators: has_operators(me),
+            is_guarded: me.access().is_none() || has_operators(me),
             register: Arc::default(),
             asking,
             catalog: definitions::Catalog::default(),
@@ -141,7 +149,7 @@ impl RunKeeper {
 
     pub(crate) fn keep_for(&self, party: &Party, role: &str, reported: RunOutput) -> PastRun {
         let RunOutput { mut run, output, truncated, offset, .. } = reported;
-        run.claimant = self.has_operators.then(|| party.code());
+        run.claimant = self.is_guarded.then(|| party.code());
         (run.id, run.member) = (format!("{}-{}-{}", run.slot_ms, run.token, run.attempt), self.name.clone());
         // Rebuild the record, so that our limits also apply to output from a client.
         let written = std::mem::take(&mut run.output_bytes);
@@ -165,14 +173,13 @@ impl RunKeeper {
     /// Answers the other members until `gms` stops. It holds no handle, which would keep the member alive.
     pub fn answer(&self, gms: &Gms) -> impl Future<Output = ()> + use<> {
         let (me, store, mut questions) = (self.name.clone(), self.store.clone(), gms.questions());
-        let (register, views, is_guarded) =
-            (Arc::clone(&self.register), gms.watch_view(), self.has_operators);
+        let (register, views, is_guarded) = (Arc::clone(&self.register), gms.watch_view(), self.is_guarded);
         let (archive, catalog, surveyed) =
             (self.archive.clone(), self.catalog.clone(), Arc::clone(&self.surveyed));
         async move {
             while let Some(question) = questions.recv().await {
                 let view = views.borrow().clone();
-                // A member with `--operators` gives output and commands only to members that have it too.
+                // Output and commands go only to members that keep them from other users.
                 let may_read = !is_guarded
                     || view.is_some_and(|view| view.member(&question.from).is_some_and(has_operators));
                 let app = surveyed.get().and_then(Weak::upgrade);
@@ -191,12 +198,13 @@ impl RunKeeper {
                     }
                     Ok(Question::Survey) => Ok(app.map(Surveyed::share_survey).unwrap_or_default()),
                     Ok(Question::Runs { role, .. }) => serde_json::to_vec(&store.list(&role)),
-                    Ok(Question::Output { role, id, from }) => {
+                    Ok(Question::Output { role, id, from, is_guarded }) => {
                         let kept = store.output(&role, &id, from);
+                        let may_read = may_read || is_guarded;
                         serde_json::to_vec(&kept.map(|kept| if may_read { kept } else { withheld(kept) }))
                     }
-                    Ok(Question::Definitions { role }) => {
-                        serde_json::to_vec(&may_read.then(|| catalog.of(&role)))
+                    Ok(Question::Definitions { role, is_guarded }) => {
+                        serde_json::to_vec(&(may_read || is_guarded).then(|| catalog.of(&role)))
                     }
                     Ok(Question::Owners { names }) => {
                         let answer = |(name, theirs): &(String, Option<String>)| {
@@ -275,7 +283,8 @@ impl RunKeeper {
         } else {
             let member = view.iter().flat_map(|view| view.members()).find(|it| it.member.name == *name);
             let member = member.ok_or_else(|| unreachable(name, AskError::NoSuchMember))?.member.id;
-            let question = Question::Output { role: role.into(), id: id.clone(), from };
+            let question =
+                Question::Output { role: role.into(), id: id.clone(), from, is_guarded: self.is_guarded };
             self.ask(member, &question, ANSWER_MAX).await.map_err(|error| unreachable(name, error))?
         };
         kept.iter_mut().for_each(|kept| unfinished::settle(view.as_deref(), role, &mut kept.run));
@@ -301,11 +310,12 @@ impl RunKeeper {
     }
 }
 
-/// Replaces the output with a refusal, because a member without `--operators` would show it to all its
+/// Replaces the output with a refusal, because the member that asks would show it to all its
 /// clients. A member of 0.1.11 understands no other form of refusal.
 fn withheld(mut kept: RunOutput) -> RunOutput {
     let name = &kept.run.member;
-    kept.output = format!("[{name} gives output only to members that have --operators: ask on {name}]\n");
+    kept.output =
+        format!("[{name} gives output only to members that keep it from other users: ask on {name}]\n");
     (kept.truncated, kept.offset) = (false, 0);
     kept
 }

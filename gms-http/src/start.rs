@@ -7,6 +7,8 @@ use std::thread::JoinHandle;
 
 use axum::Router;
 use gms_core::{EventStream, Gms};
+use gms_net::accounts::{Accounts, Operators};
+use nix::unistd::User;
 
 use crate::app::{Access, App, Extras, Limits, Surveys, Writes};
 use crate::claims::{Claims, Proofs};
@@ -21,7 +23,8 @@ use crate::server::{Server, Serving};
 /// Serves the API at `address` until the returned [`Server`] is dropped.
 ///
 /// The server has its own thread, so it answers while your application is busy. Anyone who reaches
-/// it may read. Writes need a [secret](Options::secret), unless `address` is on loopback.
+/// it may read. On loopback, root and your program's user give commands, and other users take locks and their
+/// own roles. Elsewhere, all writes need a [secret](Options::secret).
 ///
 /// Pass the `events` that the member was started with, so that the history is complete.
 /// [`Gms::events`] gives you another stream. The server holds a clone of `gms`.
@@ -99,7 +102,9 @@ fn recording(
     options: &Options,
 ) -> Result<(Arc<App>, JoinHandle<()>), Error> {
     let recorder = Recorder::new(gms, options);
-    let app = app(&recorder, Extras::default());
+    let name_of = |uid: u32| Some(User::from_uid(uid.into()).ok()??.name);
+    let accounts = Accounts::new(Operators::Own, name_of);
+    let app = app(&recorder, Extras { accounts, ..Extras::default() });
     let (wanted, thread) = recorder.spawn(events, http).map_err(Error::Start)?;
     Ok((shared(App { _recording: Some(wanted), ..app }), thread))
 }
@@ -138,7 +143,7 @@ fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Serv
     }
     let access = Access::new(Some(addr), options.secret);
     let limits = Limits::of(&access);
-    if access.writes == Writes::Nobody {
+    if matches!(access.writes, Writes::Nobody) {
         tracing::warn!(target: "gms::http", %addr, "the http interface is open beyond loopback without --http-secret: it refuses writes");
     }
     if let Some(identity) = &options.identity {

@@ -1,5 +1,8 @@
 //! The HTTP interface over real connections, with a member that is none.
 
+mod rights;
+
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -266,9 +269,9 @@ fn headers_follow_rfc_9110() {
 #[test]
 fn beyond_loopback_nobody_writes_without_a_token() {
     let writes = |addr, secret| Access::new(Some(addr), secret).writes;
-    assert_eq!(writes(([127, 0, 0, 1], 1).into(), None), Writes::Anyone);
-    assert_eq!(writes(([10, 0, 0, 1], 1).into(), None), Writes::Nobody);
-    assert_eq!(writes(([0, 0, 0, 0], 1).into(), Some("t".into())), Writes::Bearer("t".into()));
+    assert_matches!(writes(([127, 0, 0, 1], 1).into(), None), Writes::Anyone);
+    assert_matches!(writes(([10, 0, 0, 1], 1).into(), None), Writes::Nobody);
+    assert_matches!(writes(([0, 0, 0, 0], 1).into(), Some("t".into())), Writes::Bearer(it) if it.matches("t"));
     let running = serve(State::Member, Writes::Nobody);
     let (status, detail) = running.detail("POST /v1/leave", "", "");
     assert_eq!((status, detail.contains("--http-secret")), (403, true));
@@ -453,35 +456,6 @@ fn every_documented_route_is_served_and_guarded() {
         assert!(status != 405 && !body.contains("there is nothing at"), "{request}: {body}");
         assert_eq!(status == 401, request.starts_with("POST"), "{request}");
     }
-}
-
-#[test]
-fn every_route_but_reads_and_claims_is_for_operators() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let addr = listener.local_addr().unwrap();
-    let (mut app, asked) = app(State::Member);
-    app.extras.accounts = crate::accounts::Accounts::new(Some(("ops".into(), 7)), |_| None, |_| Ok(vec![7]));
-    let (backlog, limits) = (app.backlog.clone(), Limits::default());
-    backlog.close();
-    let router = routes::standalone(Arc::new(app), Access::new(Some(addr), None), &limits);
-    let running =
-        Running { server: Server::start(listener, None, router, limits).ok(), addr, backlog, asked };
-    let run = json!({ "slot_ms": 1, "attempt": 1, "token": 1, "started_ms": 1, "ended_ms": 1, "outcome": "stopped" });
-    for spec in gms_api::routes::ALL {
-        let is_read = spec.method == gms_api::routes::Method::Get;
-        let body = match spec.path {
-            "/v1/roles/{name}/output" => json!({ "member": "m1", "id": "1" }),
-            _ => json!({ "run": run, "output": "" }),
-        };
-        let request =
-            format!("{} {}", if is_read { "GET" } else { "POST" }, spec.path.replace("{name}", "m1"));
-        let (status, answer) =
-            running.ask(&request, JSON, &if is_read { String::new() } else { body.to_string() });
-        let for_clients = ["/v1/claims", "/v1/renewals", "/v1/releases", "/v1/proofs"];
-        let is_open = is_read || for_clients.iter().any(|it| spec.path.starts_with(it));
-        assert_eq!(status != 403, is_open, "{request}: {answer}");
-    }
-    assert!(running.asked.lock().unwrap().is_empty());
 }
 
 fn access(addr: SocketAddr, writes: Writes) -> Access {

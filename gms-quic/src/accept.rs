@@ -24,6 +24,7 @@ use crate::naming;
 use crate::report;
 use crate::shared::Shared;
 use crate::streams;
+use crate::users;
 
 /// Accepts connections until the endpoint is closed.
 //= docs/protocol.md#wr-4
@@ -88,6 +89,9 @@ async fn serve(shared: &Arc<Shared>, incoming: Incoming, serial: u64, cut: &Arc<
             return;
         }
     };
+    if users::check(shared, &connection).is_err() {
+        return shared.counters.cut(DropReason::OtherKey);
+    }
     shared.counters.connections_accepted.add(1);
     // We ask for a client certificate only if we have a CA, so the handshake has verified this one.
     // Exempt the connection from the limits on unauthenticated peers.

@@ -96,6 +96,9 @@ async fn ask(
         },
         fault = &mut fault => return fault_reply(fault, true),
     };
+    if let Err(error) = crate::users::check(shared, &connection) {
+        return end::probe_reply(&error);
+    }
     shared.members.note_heard(to);
     let reply = tokio::select! {
         reply = exchange(&connection, request) => reply,

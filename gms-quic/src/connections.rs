@@ -31,6 +31,7 @@ use crate::shared::Shared;
 use crate::streams;
 use crate::tcp;
 use crate::tls::Tls;
+use crate::users;
 
 /// Sends or queues all datagrams in `batch`. Returns `None` if the transport is closing.
 //= docs/protocol.md#fd-6
@@ -199,6 +200,7 @@ pub(crate) async fn shake_hands(
     }
     let let_in = async {
         let connection = connecting.await?;
+        users::check(shared, &connection)?;
         // Our handshake ends before the server has checked us, so wait for its confirmation.
         streams::wait_for_welcome(&connection).await?;
         Ok(connection)

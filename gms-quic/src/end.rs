@@ -20,6 +20,8 @@ pub(crate) enum CloseCode {
     Finished,
     /// The connection was evicted, or the peer violated the protocol.
     Cut,
+    /// This member has no certificates, and the peer's user is no operator.
+    OtherUser,
 }
 
 impl CloseCode {
@@ -29,12 +31,13 @@ impl CloseCode {
             Self::Replaced => 2,
             Self::Finished => 3,
             Self::Cut => 4,
+            Self::OtherUser => 5,
         })
     }
 
-    fn of(error: &ConnectionError) -> Option<Self> {
+    pub(crate) fn of(error: &ConnectionError) -> Option<Self> {
         let ConnectionError::ApplicationClosed(close) = error else { return None };
-        [Self::Goodbye, Self::Replaced, Self::Finished, Self::Cut]
+        [Self::Goodbye, Self::Replaced, Self::Finished, Self::Cut, Self::OtherUser]
             .into_iter()
             .find(|known| known.code() == close.error_code)
     }
@@ -93,6 +96,7 @@ pub(crate) fn probe_reply(error: &ConnectionError) -> ProbeReply {
     match error {
         ConnectionError::TimedOut => ProbeReply::TimedOut,
         // A process listens there, but it is not a member of this cluster.
+        _ if CloseCode::of(error) == Some(CloseCode::OtherUser) => ProbeReply::Garbage,
         ConnectionError::VersionMismatch | ConnectionError::TransportError(_) => ProbeReply::Garbage,
         ConnectionError::LocallyClosed | ConnectionError::CidsExhausted => ProbeReply::LocalFault,
         ConnectionError::ConnectionClosed(_)

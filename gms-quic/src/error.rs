@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use gms_core::NetworkError;
+use gms_net::accounts::Unprotected;
 use thiserror::Error;
 
 use crate::tls_error::TlsError;
@@ -51,9 +52,29 @@ pub enum BindError {
     /// This host has no address on the interface or subnet.
     #[error(transparent)]
     Network(NetworkError),
+    /// The address is beyond loopback, and the transport has no credentials.
+    #[error(
+        "anyone who reaches {addr} could join: give the builder an identity with certificates, or call insecure(true) if only trusted machines reach it"
+    )]
+    Exposed {
+        /// The requested address.
+        addr: SocketAddr,
+    },
+    /// The transport has no credentials, and the system does not say which user owns a socket.
+    #[error(
+        "every local user could join, because this system can't tell them apart: give the builder an identity with certificates, or call insecure(true) if you trust them"
+    )]
+    UsersUnknown,
 }
 
 impl BindError {
+    pub(crate) const fn unprotected(addr: SocketAddr, why: Unprotected) -> Self {
+        match why {
+            Unprotected::BeyondLoopback => Self::Exposed { addr },
+            Unprotected::UsersUnknown => Self::UsersUnknown,
+        }
+    }
+
     pub(crate) fn from_io(addr: SocketAddr, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::AddrInUse => Self::InUse { addr },

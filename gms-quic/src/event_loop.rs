@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gms_core::transport::TransportError;
+use gms_net::accounts::Keyless;
 use gms_net::answers::Answers;
 use gms_net::watch::Sharing;
 use quinn::Endpoint;
@@ -40,6 +41,7 @@ pub(crate) struct Startup {
     pub(crate) own: SocketAddr,
     pub(crate) keys: Keys,
     pub(crate) tls: Tls,
+    pub(crate) keyless: Option<Keyless>,
     pub(crate) limits: Limits,
     /// Passes accepted TCP connections to the other processes of this member.
     pub(crate) sharing: Sharing,
@@ -58,7 +60,7 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (runtime, mut unstarted) = (runtime.handle().clone(), Unstarted(Some(runtime)));
     let entered = runtime.enter();
-    let Startup { socket, listener, mapped, own, keys, tls, limits, sharing } = startup;
+    let Startup { socket, listener, mapped, own, keys, tls, keyless, limits, sharing } = startup;
     let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
     let io = socket.io();
     let server = Some(tls.server.clone());
@@ -66,7 +68,9 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let config = keys.endpoint_config();
     let endpoint =
         Endpoint::new_with_abstract_socket(config, server, abstract_socket, Arc::new(QuietRuntime))?;
-    let shared = Arc::new(Shared::new(endpoint.clone(), &socket, mapped, own, tls, limits, sharing));
+    let mut shared = Shared::new(endpoint.clone(), &socket, mapped, own, tls, limits, sharing);
+    shared.keyless = keyless;
+    let shared = Arc::new(shared);
     runtime.spawn(accept::accept(Arc::clone(&shared), endpoint));
     runtime.spawn(renewal::replace_outdated_links(Arc::clone(&shared)));
     runtime.spawn(warn_of_expiry(Arc::clone(&shared)));

@@ -26,8 +26,8 @@ use crate::verify::Credentials;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum Identity {
-    /// A throwaway certificate, generated at startup. Traffic is encrypted, but **anyone who
-    /// reaches the port may join**.
+    /// A throwaway certificate, generated at startup. Traffic is encrypted, but proves nothing. So the
+    /// transport opens only on loopback, and admits only root and its own user.
     #[default]
     SelfSigned,
     /// Mutual TLS from PEM files. Both sides must present a certificate for this cluster, signed by

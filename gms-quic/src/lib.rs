@@ -15,8 +15,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! **Authentication.** With [`Identity::SelfSigned`], anyone can connect. With [`Identity::Files`],
-//! both sides must present a certificate from a trusted CA that has the cluster's name
+//! **Authentication.** With [`Identity::SelfSigned`], only root and this user can connect, on loopback.
+//! With [`Identity::Files`], both sides must present a certificate from a trusted CA that has the cluster's name
 //! ([`certificate_name`]). A second thread rereads those files when they change.
 //!
 //! **Your own TLS.** This crate turns on rustls's feature `ring`. If you also use its default, `aws-lc-rs`,
@@ -95,6 +95,7 @@ mod tls;
 mod tls_error;
 mod transport;
 mod trust;
+mod users;
 mod verify;
 mod watch;
 

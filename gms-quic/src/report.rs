@@ -14,6 +14,8 @@ use gms_core::{Timestamp, clock};
 use gms_net::counters::Counters;
 use quinn::ConnectionError;
 
+use crate::end::CloseCode;
+
 /// Minimum time between warnings, so that a hostile peer can't flood the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -48,6 +50,11 @@ pub(crate) struct Mismatch {
 /// reason.
 pub(crate) fn mismatch(error: &ConnectionError) -> Option<Mismatch> {
     let (code, theirs, reason) = match error {
+        _ if CloseCode::of(error) == Some(CloseCode::OtherUser) => {
+            let advice =
+                format!("it {}: run both as one user, or give all members certificates", Misfit::User);
+            return Some(Mismatch { misfit: Misfit::User, advice, detail: None });
+        }
         ConnectionError::VersionMismatch => {
             let why = "it does not speak QUIC: does that member run with another --transport?";
             return Some(Mismatch { misfit: Misfit::Transport, advice: why.into(), detail: None });

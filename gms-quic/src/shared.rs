@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use gms_core::clock;
 use gms_core::transport::{CheckHandle, SendFailure, TransportError};
+use gms_net::accounts::Keyless;
 use gms_net::counters::Counters;
 use gms_net::inbox::Inbox;
 use gms_net::ration::Rations;
@@ -40,6 +41,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
+    /// Checks each peer's user, unless the transport has certificates or is insecure on purpose.
+    pub(crate) keyless: Option<Keyless>,
     pub(crate) shutdown: Shutdown,
     /// Confirms our member id to peers that hold a TCP connection to detect our crash.
     pub(crate) responder: Responder,
@@ -96,6 +99,7 @@ impl Shared {
         Self {
             counters: Counters::default(),
             inbox: Inbox::new(limits.room()),
+            keyless: None,
             runtime: Handle::current(),
             linked: Notify::new(),
             logged_missing_tcp: AtomicBool::new(false),

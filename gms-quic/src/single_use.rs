@@ -41,6 +41,7 @@ async fn connect(shared: &Shared, to: SocketAddr) -> Result<Connection, SendFail
     let connecting =
         endpoint.connect_with(tls.link.clone(), to, &tls.name).map_err(|_| SendFailure::Local)?;
     let connection = connecting.await.map_err(|error| end::dial_failure(&error))?;
+    crate::users::check(shared, &connection).map_err(|error| end::dial_failure(&error))?;
     streams::wait_for_welcome(&connection).await.map_err(|error| end::dial_failure(&error))?;
     Ok(connection)
 }

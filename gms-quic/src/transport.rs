@@ -20,6 +20,7 @@ use gms_core::transport::{
 };
 use gms_core::view::View;
 use gms_core::{Network, clock};
+use gms_net::accounts::{Accounts, Keyless};
 use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, listen, patiently};
 use gms_net::watch::Sharing;
 use socket2::Socket;
@@ -73,6 +74,8 @@ pub struct QuicTransport {
 pub struct QuicBuilder {
     cluster: String,
     identity: Identity,
+    insecure: bool,
+    accounts: Accounts,
     member_timeout: Duration,
     receive_buffer: usize,
     send_buffer: usize,
@@ -86,10 +89,26 @@ pub struct QuicBuilder {
 impl QuicBuilder {
     /// Sets this member's certificates.
     ///
-    /// Defaults to [`Identity::SelfSigned`], with which anyone who reaches the port can join.
+    /// Defaults to [`Identity::SelfSigned`], with which the transport opens only on loopback, and admits
+    /// only the processes of root and its own user.
     #[must_use]
     pub fn identity(mut self, identity: Identity) -> Self {
         self.identity = identity;
+        self
+    }
+
+    /// Sets whether anyone who reaches the port may join a transport without certificates. Defaults to `false`.
+    #[must_use]
+    pub fn insecure(mut self, insecure: bool) -> Self {
+        self.insecure = insecure;
+        self
+    }
+
+    /// Sets whose processes a transport without certificates admits.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accounts(mut self, accounts: Accounts) -> Self {
+        self.accounts = accounts;
         self
     }
 
@@ -174,8 +193,8 @@ impl QuicBuilder {
     ///
     /// # Errors
     ///
-    /// Fails if the address is invalid or can't be bound, or if the certificates are unusable. No
-    /// socket stays open.
+    /// Fails if the address is invalid or can't be bound, if the certificates are unusable, or if the
+    /// address is beyond loopback without [certificates](Self::identity). No socket stays open.
     pub async fn bind(self, addr: &str) -> Result<QuicTransport, BindError> {
         let on_network = |_| {
             let network: Network = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
@@ -202,14 +221,9 @@ impl QuicBuilder {
                 (socket, None, bound)
             }
         };
-        if tls.credentials.is_none() {
-            tracing::warn!(
-                target: "gms::quic",
-                addr = %bound,
-                "no certificates: what is sent is encrypted, but ANYONE WHO REACHES THIS PORT MAY JOIN the cluster; `gms certs` \
-                 makes certificates"
-            );
-        }
+        let needs_guard = tls.credentials.is_none() && !self.insecure;
+        let keyless = needs_guard.then(|| Keyless::new(bound, self.accounts)).transpose();
+        let keyless = keyless.map_err(|why| BindError::unprotected(addr, why))?;
         let mapped = gms_net::socket::is_mapped(&socket, bound);
         let mut limits = self.limits;
         limits.dial_wait = limits.dial_wait.min(self.member_timeout / DIAL_WAIT_SHARE);
@@ -230,6 +244,7 @@ impl QuicBuilder {
             own: endpoint.addr,
             keys,
             tls,
+            keyless,
             limits,
             sharing: self.sharing,
         };
@@ -263,9 +278,9 @@ impl QuicBuilder {
 }
 
 impl QuicTransport {
-    /// Opens a transport that checks no certificates, so **anyone who reaches the port can join**.
+    /// Opens a transport on loopback, which admits only the processes of root and its own user.
     ///
-    /// Beyond loopback, use [`QuicBuilder::identity`].
+    /// For other hosts and users, use [`QuicBuilder::identity`].
     ///
     /// # Errors
     ///
@@ -279,6 +294,8 @@ impl QuicTransport {
         QuicBuilder {
             cluster: cluster.to_owned(),
             identity: Identity::default(),
+            insecure: false,
+            accounts: Accounts::default(),
             member_timeout: Duration::from_secs(5),
             receive_buffer: RECEIVE_BUFFER_BYTES,
             send_buffer: SEND_BUFFER_BYTES,

@@ -190,7 +190,7 @@ impl Connection {
     /// It reads first, so that it never writes a frame to a connection that the peer is known to
     /// have closed.
     pub(crate) fn drive(&mut self, iteration: &mut Iteration, shared: &Shared) -> Result<DriveState, End> {
-        if self.connecting && !self.finish_connecting(iteration.now)? {
+        if self.connecting && !self.finish_connecting(iteration.now, shared)? {
             return Ok(DriveState::Waits);
         }
         let read = self.read(iteration, shared)?;
@@ -198,7 +198,7 @@ impl Connection {
         Ok(if written == Written::BudgetSpent { DriveState::Again } else { read })
     }
 
-    fn finish_connecting(&mut self, now: Timestamp) -> Result<bool, End> {
+    fn finish_connecting(&mut self, now: Timestamp, shared: &Shared) -> Result<bool, End> {
         if let Some(error) = self.stream.take_error().map_err(End::Failed)? {
             return Err(End::Failed(error));
         }
@@ -212,6 +212,10 @@ impl Connection {
         }
         self.connecting = false;
         self.active_at = now;
+        //= docs/protocol.md#wr-36
+        if let Some(keyless) = &shared.keyless {
+            keyless.check_listener(&socket2::SockRef::from(&self.stream), self.peer)?;
+        }
         Ok(true)
     }
 

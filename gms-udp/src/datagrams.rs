@@ -153,7 +153,11 @@ impl Opener {
         counters.datagram_bytes_received.add(received.len());
         let from = canonical(from);
         let opened = shared.datagram_crypto().open(received_at, from, received);
+        let is_refused =
+            || shared.keyless.as_ref().is_some_and(|it| it.check_sender(received_at, from).is_err());
         match opened {
+            //= docs/protocol.md#wr-36
+            Opened::Message(_) if is_refused() => drop(DropReason::OtherKey),
             Opened::Message(message)
                 if message.len() <= DATAGRAM_BYTES_MAX && iteration.room.datagrams > 0 =>
             {

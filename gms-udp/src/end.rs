@@ -9,6 +9,7 @@ use std::io;
 
 use bytes::Bytes;
 use gms_core::transport::{DropReason, Misfit, ProbeReply, SendFailure, WatchEnd};
+use gms_net::accounts::Refusal;
 
 use crate::crypto::stream::StreamFault;
 use crate::fault::Fault;
@@ -28,7 +29,7 @@ pub(crate) enum End {
     Malformed,
     /// The peer's key is unknown or missing, and we must notify it.
     OtherKey(Protection),
-    /// The peer rejected us for a configuration mismatch: another key or transport.
+    /// One side rejected the other for a configuration mismatch: another key, transport or user.
     Refused(Misfit),
     /// A deadline or the idle timeout expired.
     TimedOut,
@@ -45,6 +46,16 @@ pub(crate) enum End {
 impl From<BadLength> for End {
     fn from(_: BadLength) -> Self {
         Self::Malformed
+    }
+}
+
+impl From<Refusal> for End {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::OtherUser => Self::Refused(Misfit::User),
+            // The listener has usually just closed, which resets the connection a moment later.
+            Refusal::Unknown => Self::Failed(io::ErrorKind::ConnectionReset.into()),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use gms_core::transport::{Incoming, TransportError};
 use gms_core::{Timestamp, clock};
+use gms_net::accounts::Keyless;
 use gms_net::source::Source;
 use gms_net::watch::Sharing;
 use mio::net::TcpListener;
@@ -67,6 +68,7 @@ impl EventLoop {
         mut sockets: Sockets,
         limits: Limits,
         keys: SharedRing,
+        keyless: Option<Keyless>,
         sharing: Sharing,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
@@ -75,15 +77,10 @@ impl EventLoop {
         poll.registry().register(&mut sockets.tcp, LISTENER, Interest::READABLE)?;
         let datagrams = DatagramReader::new(&sockets.udp, &limits);
         let source = Source::new(sockets.addr.ip());
-        let shared = Arc::new(Shared::new(
-            sockets.udp,
-            sockets.mapped,
-            source,
-            waker,
-            limits,
-            Arc::clone(&keys),
-            sharing,
-        ));
+        let mut shared =
+            Shared::new(sockets.udp, sockets.mapped, source, waker, limits, Arc::clone(&keys), sharing);
+        shared.keyless = keyless;
+        let shared = Arc::new(shared);
         let streams = Streams::new(poll.registry().try_clone()?, Arc::clone(&shared), keys, FIRST_CONNECTION);
         let iteration = Iteration {
             now: clock::now(),

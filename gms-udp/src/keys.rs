@@ -149,7 +149,7 @@ pub struct KeyRing {
 }
 
 impl Default for KeyRing {
-    /// Returns a ring without keys, which sends plaintext and accepts it from anyone.
+    /// Returns a ring without keys, which sends and accepts plaintext.
     fn default() -> Self {
         Self { entries: vec![None] }
     }

@@ -15,8 +15,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Without a key, traffic is neither encrypted nor authenticated, and anyone who reaches the port
-//! can join. With one ([`UdpBuilder::keys`]), only its holders can read, write or change messages.
+//! Without a key, the transport opens only on loopback, and admits only root and its own user.
+//! With one ([`UdpBuilder::keys`]), only its holders can read, write or change messages.
 //!
 //! # How it works
 //!

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::{CheckHandle, Destination, Misfit, ProbeReply, SendFailure, WatchReport};
+use gms_net::accounts::Keyless;
 use gms_net::ended::Ended;
 use gms_net::ration::Rations;
 use gms_net::source::Source;
@@ -95,6 +96,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) inbox: Inbox,
     pub(crate) limits: Limits,
+    /// Checks each peer's user, unless the transport has a key or is insecure on purpose.
+    pub(crate) keyless: Option<Keyless>,
     /// Confirms our member id to peers that open a watch.
     pub(crate) responder: Responder,
     /// The UDP socket, or `None` once closed. Callers send directly, because a send costs 1 µs and
@@ -137,6 +140,7 @@ impl Shared {
                 limits.answers_per_second,
             )),
             limits,
+            keyless: None,
             responder: Responder::new(sharing),
             udp: RwLock::new(Some(udp)),
             mapped,

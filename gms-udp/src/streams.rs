@@ -12,7 +12,7 @@ mod dial;
 mod spares;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io;
+use std::io::{self, Write as _};
 use std::mem;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,13 +21,15 @@ use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::member::canonical;
 use gms_core::transport::{Destination, DropReason, SendFailure};
+use gms_net::accounts::Refusal;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
+use socket2::SockRef;
 
 use crate::admission::{Admission, Verdict};
 use crate::connection::{Connection, DriveState};
 use crate::crypto::random;
-use crate::crypto::stream::StreamCrypto;
+use crate::crypto::stream::{StreamCrypto, USER_REJECTION};
 use crate::end::End;
 use crate::iteration::Iteration;
 use crate::keys::SharedRing;
@@ -137,10 +139,21 @@ impl Streams {
         }
     }
 
-    /// Admits an accepted connection, or closes it if there is no room.
+    /// Admits an accepted connection, or closes it if there is no room or its user is refused.
     pub(crate) fn handle_accepted(&mut self, now: Timestamp, stream: TcpStream, peer: SocketAddr) {
         self.shared.counters.connections_accepted.add(1);
         let peer = canonical(peer);
+        //= docs/protocol.md#wr-36
+        if let Some(keyless) = &self.shared.keyless
+            && let Err(refusal) = keyless.check_caller(&SockRef::from(&stream), peer)
+        {
+            if refusal == Refusal::OtherUser {
+                // If this is lost, the peer retries.
+                let _ = (&stream).write(&[USER_REJECTION]);
+                self.shared.counters.cut(DropReason::OtherKey);
+            }
+            return;
+        }
         match self.admission.ask(peer.ip()) {
             Verdict::Admit => {}
             Verdict::Replace(serial) => {

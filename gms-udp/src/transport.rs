@@ -18,6 +18,7 @@ use gms_core::transport::{
 };
 use gms_core::view::View;
 use gms_core::{Network, clock};
+use gms_net::accounts::{Accounts, Keyless};
 use gms_net::socket::patiently;
 use gms_net::watch::Sharing;
 use tokio::sync::oneshot;
@@ -55,6 +56,8 @@ pub struct UdpBuilder {
     advertise: Option<Endpoint>,
     limits: Limits,
     keys: SharedRing,
+    insecure: bool,
+    accounts: Accounts,
     sharing: Sharing,
     #[cfg(unix)]
     spare_sockets: bool,
@@ -99,10 +102,26 @@ impl UdpBuilder {
 
     /// Sets the cluster keys, usually from [`KeyRing::read`].
     ///
-    /// Without keys, traffic is unencrypted and anyone who reaches the port can join.
+    /// Without keys, traffic is unencrypted. The transport then opens only on loopback, and admits only
+    /// the processes of root and its own user for as long as it lives.
     #[must_use]
     pub fn keys(mut self, keys: KeyRing) -> Self {
         self.keys = Arc::new(keys);
+        self
+    }
+
+    /// Sets whether anyone who reaches the port may join a transport without keys. Defaults to `false`.
+    #[must_use]
+    pub fn insecure(mut self, insecure: bool) -> Self {
+        self.insecure = insecure;
+        self
+    }
+
+    /// Sets whose processes a transport without keys admits.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accounts(mut self, accounts: Accounts) -> Self {
+        self.accounts = accounts;
         self
     }
 
@@ -141,7 +160,8 @@ impl UdpBuilder {
     ///
     /// # Errors
     ///
-    /// Fails if the address is invalid or can't be bound. No socket stays open.
+    /// Fails if the address is invalid or can't be bound, or if it is beyond loopback without
+    /// [keys](Self::keys). No socket stays open.
     pub async fn bind(self, addr: &str) -> Result<UdpTransport, BindError> {
         let on_network = |_| {
             let network: Network = addr.parse().map_err(|_| BindError::Syntax(addr.to_owned()))?;
@@ -159,9 +179,9 @@ impl UdpBuilder {
         let bind = || socket::bind(addr, self.receive_buffer, self.send_buffer);
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
         let sockets = patiently(bind, is_in_use).await?;
-        if !self.keys.has_key() && !sockets.addr.ip().to_canonical().is_loopback() {
-            tracing::warn!(target: "gms::udp", addr = %sockets.addr, "anyone who reaches this address can join: use a key, or certificates over QUIC");
-        }
+        let needs_guard = !self.keys.has_key() && !self.insecure;
+        let keyless = needs_guard.then(|| Keyless::new(sockets.addr, self.accounts)).transpose();
+        let keyless = keyless.map_err(|why| BindError::unprotected(addr, why))?;
         let endpoint = self.advertise.unwrap_or_else(|| Endpoint::single(sockets.addr));
         #[cfg(unix)]
         let spare_sockets = {
@@ -169,7 +189,7 @@ impl UdpBuilder {
             let spare = self.spare_sockets.then(duplicate).transpose();
             spare.map_err(|error| BindError::Loop(error.to_string()))?.into_iter().collect()
         };
-        let event_loop = EventLoop::new(sockets, self.limits, self.keys, self.sharing)
+        let event_loop = EventLoop::new(sockets, self.limits, self.keys, keyless, self.sharing)
             .map_err(|e| BindError::Loop(e.to_string()))?;
         let shared = event_loop.shared();
         let thread = std::thread::Builder::new()
@@ -187,9 +207,9 @@ impl UdpBuilder {
 }
 
 impl UdpTransport {
-    /// Opens a transport without a key, so **anyone who reaches the port can join**.
+    /// Opens a transport on loopback, which admits only the processes of root and its own user.
     ///
-    /// Beyond loopback, use [`UdpBuilder::keys`].
+    /// For other hosts and users, use [`UdpBuilder::keys`].
     ///
     /// # Errors
     ///
@@ -206,6 +226,8 @@ impl UdpTransport {
             advertise: None,
             limits: Limits::default(),
             keys: SharedRing::default(),
+            insecure: false,
+            accounts: Accounts::default(),
             sharing: Sharing::default(),
             #[cfg(unix)]
             spare_sockets: false,

@@ -16,6 +16,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
+use super::account::FirstAccount;
 use super::error::ErrorKind;
 use super::pool::Pool;
 
@@ -33,6 +34,7 @@ pub(super) struct Endpoint {
     /// The path of a Unix socket.
     pub(super) socket: Option<String>,
     pub(super) pool: Pool,
+    account: FirstAccount,
     is_https: bool,
     tls: Option<TlsConnector>,
 }
@@ -50,6 +52,7 @@ impl Endpoint {
             prefix: prefix.into(),
             socket: None,
             pool: Pool::default(),
+            account: FirstAccount::default(),
             is_https: https.is_some(),
             tls: None,
         }
@@ -88,7 +91,9 @@ impl Endpoint {
         home: Option<SocketAddr>,
     ) -> Result<(Box<dyn Stream>, Option<SocketAddr>), ErrorKind> {
         if let Some(path) = &self.socket {
-            return Ok((Box::new(UnixStream::connect(path).await.map_err(ErrorKind::Unreachable)?), None));
+            let stream = UnixStream::connect(path).await.map_err(ErrorKind::Unreachable)?;
+            self.account.check_socket(&stream).map_err(ErrorKind::Unreachable)?;
+            return Ok((Box::new(stream), None));
         }
         let stream = if let Some(home) = home
             && let Ok(stream) = TcpStream::connect(home).await
@@ -98,6 +103,7 @@ impl Endpoint {
             let addresses = look_up(&self.host).await.map_err(ErrorKind::Unreachable)?;
             TcpStream::connect(addresses.as_slice()).await.map_err(ErrorKind::Unreachable)?
         };
+        self.account.check_port(&stream).map_err(ErrorKind::Unreachable)?;
         stream.set_nodelay(true).map_err(ErrorKind::Unreachable)?;
         let peer = self.host.parse::<SocketAddr>().err().and_then(|_| stream.peer_addr().ok());
         if !self.is_https {

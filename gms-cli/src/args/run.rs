@@ -308,17 +308,17 @@ pub(crate) struct OutsideArgs {
     pub(crate) http: HttpAddr,
     /// Unix socket that serves the programs of this host
     ///
-    /// They take roles and locks through it: `gms lock NAME --at unix:PATH`. Without `--operators`, anyone who
-    /// may write to the socket can also control this member, and needs no `--http-secret`.
+    /// They take roles and locks through it: `gms lock NAME --at unix:PATH`. It needs no
+    /// `--http-secret`.
     #[arg(long, env = "GMS_SOCKET", value_name = "PATH", value_parser = PathBufValueParser::new().try_map(socket_path), hide_short_help = true)]
     pub(crate) socket: Option<PathBuf>,
     /// Permissions of that socket, as for chmod
     #[arg(long, env = "GMS_SOCKET_MODE", value_name = "MODE", default_value = "660", value_parser = values::mode, hide_short_help = true)]
     pub(crate) socket_mode: u32,
-    /// Group that may give commands and read the output of jobs, by name or number [default: everyone]
+    /// Group that may also give commands and read the output of jobs, by name or number, or everyone
     ///
-    /// Root, the member's own user and holders of `--http-secret` may too. The member knows users only at its
-    /// `--socket`, which it opens to this group. Others can still read the status, and take roles and locks.
+    /// Root, the member's own user and holders of `--http-secret` always may. The member opens its `--socket` to
+    /// this group. Others can still read the status, and take locks and their own roles.
     #[arg(long, env = "GMS_OPERATORS", value_name = "GROUP", hide_short_help = true)]
     pub(crate) operators: Option<String>,
     /// Print events as JSON, one per line

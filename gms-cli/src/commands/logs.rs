@@ -118,7 +118,7 @@ fn heading(run: &PastRun) -> String {
     // Name the user, unless it is an operator: the run may belong to an earlier job with the same name.
     let by = match run.claimant.as_deref() {
         None | Some("operator") => String::new(),
-        Some(code) => format!(" as {}", code.strip_prefix("user:").unwrap_or("a client of the port")),
+        Some(code) => format!(" as {}", code.strip_prefix("user:").unwrap_or("an unknown user")),
     };
     format!(
         "{:.0} on {}{by}{manual}{attempt}: {}",

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use gms_api::client::Blocking;
 use gms_api::client::Client;
 use gms_api::{Seed, Seeds, SeedsRequest, State};
 use gms_core::clock;
@@ -119,7 +120,7 @@ fn set(args: &SetSeedsArgs) -> Result<Code, Failure> {
 }
 
 /// Whether some member still runs as a replica (`--join any:`), although the seeds are fixed.
-fn has_unconverted_replicas(member: &remote::Writer) -> bool {
+fn has_unconverted_replicas(member: &Blocking) -> bool {
     // The change is complete, so a failed request must not fail the command.
     member.ask(Client::view).is_ok_and(|view| view.notes.iter().any(|note| note.kind == "fixed_seeds"))
 }
@@ -156,11 +157,7 @@ pub(super) fn names(seeds: &Seeds) -> Vec<String> {
 }
 
 /// Polls the seeds until `done` accepts them.
-fn until(
-    member: &remote::Writer,
-    patience: Duration,
-    done: impl Fn(&Seeds) -> bool,
-) -> Result<Seeds, Failure> {
+fn until(member: &Blocking, patience: Duration, done: impl Fn(&Seeds) -> bool) -> Result<Seeds, Failure> {
     let deadline = clock::now() + patience;
     loop {
         let seeds = member.ask(Client::seeds)?;

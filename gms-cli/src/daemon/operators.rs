@@ -1,48 +1,63 @@
-//! Resolves `--operators`, the Unix group that may give a member commands, such as to run or pause a job.
+//! Resolves `--operators`, the Unix group that may give a member commands, beside root and its own user.
 //!
-//! Without that flag, every local user may be able to. This module also works out when that is so, and warns.
+//! It also reads the host's account database, in a way that works for a statically linked program.
 
 use std::process::Command;
-use std::time::Duration;
 
-use gms_api::client::Client;
 use gms_core::member::Access;
-use gms_http::daemon::Accounts;
+use gms_net::accounts::{Accounts, Group, Operators};
 
 use super::guard::Awaited;
 use crate::args::{HttpAddr, OutsideArgs};
 use crate::exit::Failure;
 
-/// The value of `--operators` that names no group.
-pub(super) const EVERYONE: &str = "everyone";
-/// How often a client asks a member that is down.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+/// The value of `--operators` that lifts the limit.
+const EVERYONE: &str = "everyone";
 
 /// The columns of the name and of the uid or gid, in both `passwd(5)` and `group(5)`.
 pub(super) const NAME_FIELD: usize = 0;
 pub(super) const ID_FIELD: usize = 2;
+/// The column of a user's primary group in `passwd(5)`.
+const GID_FIELD: usize = 3;
 
-/// The group as the user has named it.
+/// The value of `--operators`, unless it is empty.
 pub(super) fn named(args: &OutsideArgs) -> Option<&str> {
-    args.operators.as_deref().map(str::trim).filter(|name| !name.is_empty() && *name != EVERYONE)
+    args.operators.as_deref().map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// The name and the number of the group.
-pub(crate) fn group(args: &OutsideArgs) -> Result<Option<(String, u32)>, Failure> {
-    let Some(name) = named(args) else { return Ok(None) };
-    let number = name.parse().ok().or_else(|| entry("group", name, NAME_FIELD)?.get(ID_FIELD)?.parse().ok());
+/// Returns the operators, and the means to look up the users that call the member.
+pub(crate) fn accounts(args: &OutsideArgs) -> Result<Accounts, Failure> {
+    let operators = match named(args) {
+        None => Operators::Own,
+        Some(EVERYONE) => Operators::Everyone,
+        Some(name) => Operators::Group(group(name)?),
+    };
+    let name_of = |uid: u32| entry("passwd", &uid.to_string(), ID_FIELD)?.into_iter().next();
+    Ok(Accounts::new(operators, name_of))
+}
+
+fn group(name: &str) -> Result<Group, Failure> {
+    let id = name.parse().ok().or_else(|| entry("group", name, NAME_FIELD)?.get(ID_FIELD)?.parse().ok());
     // The largest number means "no group" to the kernel.
-    let number = number.filter(|number| *number != u32::MAX).ok_or_else(|| {
+    let id = id.filter(|id| *id != u32::MAX).ok_or_else(|| {
         Failure::usage(format!(
             "--operators {name:?} is no group of this host: add it with groupadd, name another, or write {EVERYONE}"
         ))
     })?;
-    Ok(Some((name.into(), number)))
+    // A container's image may lack `id`.
+    let groups_of_user = |user: &str| groups(user).unwrap_or_else(|| Vec::from_iter(primary_group(user)));
+    Ok(Group { name: name.into(), id, groups_of_user, groups_of_peer: crate::platform::peer_groups })
 }
 
-pub(super) fn accounts(group: Option<(String, u32)>) -> Accounts {
-    let name_of = |uid: u32| entry("passwd", &uid.to_string(), ID_FIELD)?.into_iter().next();
-    Accounts::new(group, name_of, crate::platform::peer_groups)
+/// Asks `id` for all groups of a user.
+pub(super) fn groups(user: &str) -> Option<Vec<u32>> {
+    let output = Awaited::output(Command::new("id").args(["-G", "--", user])).ok()?;
+    let text = String::from_utf8(output.stdout).ok().filter(|text| !text.is_empty())?;
+    text.split_whitespace().map(|group| group.parse().ok()).collect()
+}
+
+fn primary_group(user: &str) -> Option<u32> {
+    entry("passwd", user, NAME_FIELD)?.get(GID_FIELD)?.parse().ok()
 }
 
 pub(crate) fn is_this_user(name: &str) -> bool {
@@ -79,40 +94,11 @@ pub(super) fn access(args: &OutsideArgs) -> Access {
     let is_on_loopback = matches!(args.http, HttpAddr::At(addr) if addr.ip().to_canonical().is_loopback());
     let has_open_port = is_on_loopback && args.http_secret.is_none();
     let has_world_writable_socket = args.socket.is_some() && args.socket_mode & 0o002 != 0;
-    if named(args).is_some() {
+    if named(args) != Some(EVERYONE) {
         Access::Operators
     } else if has_open_port || has_world_writable_socket {
         Access::Everyone
     } else {
         Access::Clients
-    }
-}
-
-/// Warns if every local user can command the jobs of this member's own crontab.
-pub(super) fn warn_of_own_member(args: &OutsideArgs) {
-    if access(args) == Access::Everyone {
-        tracing::warn!(
-            "every local user can run and pause these jobs, and read their output: add --operators GROUP and \
-             --socket PATH"
-        );
-    }
-}
-
-/// The same for the crontab of a client. It waits until the member answers.
-pub(crate) async fn warn_of_member(member: Client) {
-    let view = loop {
-        match member.view().await {
-            Ok(view) if view.members.iter().any(|it| it.name == view.me) => break view,
-            _ => tokio::time::sleep(ASK_AGAIN).await,
-        }
-    };
-    let me = view.members.iter().find(|it| it.name == view.me);
-    let is_open = me.and_then(|it| it.access.as_deref()) == Some(EVERYONE);
-    if is_open {
-        tracing::warn!(
-            "every local user can run and pause these jobs, and read their output: start the member {} with \
-             --operators GROUP, and reach it at its --socket",
-            gms_text::escape(&view.me)
-        );
     }
 }

@@ -1,9 +1,9 @@
-//! Who may command a member that has `--operators`, and how commands find the package's member.
+//! Who may command or join a member, and how commands find the package's member.
 
 use crate::support::*;
 
-/// A group that the tests' user is not in. As the members' own user, it is an operator all the same.
-const GROUP: &str = "64999";
+/// The default: root and the members' own user are the operators.
+const GROUP: &str = "";
 const SCHEDULE: &str = "0 3 1 1 *";
 
 /// A member, and the address of its socket.
@@ -20,16 +20,29 @@ fn outcome_of_show(at: &str) -> String {
     stdout + &stderr
 }
 
+/// The tests' own user is an operator, but not for a request that it only relays.
+fn post_as_stranger(member: &Member, path: &str, body: &Value) -> (u16, Value) {
+    let body = body.to_string();
+    let headers = "via: 1.1 proxy\r\ncontent-type: application/json\r\nconnection: close";
+    let mut stream = std::net::TcpStream::connect(&member.http).unwrap();
+    let request =
+        format!("POST {path} HTTP/1.1\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
+    let answer = std::io::read_to_string(stream).unwrap();
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+}
+
 /// Posts until the answer has this status. A busy machine may cost a member its lease for a moment.
 fn post_until(member: &Member, path: &str, body: &Value, status: u16) -> Value {
-    let ask = || member.http(&format!("POST {path}"), &body.to_string());
+    let ask = || post_as_stranger(member, path, body);
     let answer = until(path, ask, |answer| answer.0 == status || answer.0 != 503);
     assert_eq!(answer.0, status, "{path} {body}: {answer:?}");
     answer.1
 }
 
 #[test]
-fn the_port_has_no_way_to_an_operators_job() {
+fn a_stranger_has_no_way_to_an_operators_job() {
     let dir = TempDir::new().unwrap();
     let (a, at_a) = start(&dir, "a", &[], GROUP);
     let (b, at_b) = start(&dir, "b", &[&a.addr], GROUP);
@@ -66,7 +79,7 @@ fn the_port_has_no_way_to_an_operators_job() {
     all_is_refused();
     let (_open, at_open) = start(&dir, "open", &[&a.addr], "everyone");
     let shown = outcome_of_show(&at_open);
-    assert!(!shown.contains("private") && shown.contains("only to members that have --operators"), "{shown}");
+    assert!(!shown.contains("private") && shown.contains("only to members that keep"), "{shown}");
     // While no host asks for the job, its last run says whose it is.
     job.end_by(Signal::TERM);
     b.wait_answer("GET /v1/roles/job", |role| role["job"]["candidates"] == json!([]));
@@ -74,7 +87,7 @@ fn the_port_has_no_way_to_an_operators_job() {
     printed(&["lock", "other", "--at", &b.http, "true"]);
 
     let logs = printed(&["roles", "logs", "job", "--at", &at_open]);
-    assert!(!logs.contains("private") && logs.contains("only to members that have --operators"), "{logs}");
+    assert!(!logs.contains("private") && logs.contains("only to members that keep"), "{logs}");
     let doctor = printed(&["doctor", "--join", &a.addr, "--bind", "127.0.0.1:0", "--http", "off"]);
     assert_has(&doctor, &["warning  operators: every local user can command all jobs on open\n"]);
 
@@ -93,14 +106,13 @@ fn the_history_names_who_gave_a_command() {
     let (_member, socket) = start(&dir, "a", &[], "");
     let uid = rustix::process::geteuid().as_raw();
     for said in [printed(&["history", "--at", &socket]), printed(&["why", "a", "--at", &socket])] {
-        assert!(said.contains("a local user at 127.0.0.1:"), "{said}");
         assert!(said.contains(r#"gave the command: tags set={"zone":"b"}"#), "{said}");
         assert!(said.contains(&format!("uid {uid}")) && said.contains("command: leave"), "{said}");
         assert!(!said.contains("pause"), "{said}");
     }
     let views: Vec<Value> = serde_json::from_str(&printed(&["history", "--json", "--at", &socket])).unwrap();
     let commands: Vec<_> = views.iter().filter_map(|view| view["commands"].as_array()).flatten().collect();
-    assert_eq!(commands.iter().map(|it| it["uid"].clone()).collect::<Vec<_>>(), [Value::Null, json!(uid)]);
+    assert_eq!(commands.iter().map(|it| it["uid"].clone()).collect::<Vec<_>>(), [json!(uid), json!(uid)]);
 }
 
 /// A host as the package leaves it, in namespaces that end with the script.
@@ -110,7 +122,7 @@ mount -t tmpfs none /run; mkdir -p /run/bin /run/gms /run/state /run/etc/gms /ru
 touch /run/bin/gms; mount --bind "$PROGRAM" /run/bin/gms; PATH=/run/bin:$PATH
 cd /run/etc; cp "$UNIT" systemd/system; cp -a /etc/ld.so.cache /etc/alternatives . 2>/dev/null || true
 printf '%s:x:%s:%s::/:/bin/sh\n' root 0 0 gms 901 901 gms-job 902 902 admin 903 903 other 904 904 > passwd
-printf '%s:x:%s:\n' gms 901 gms-admin 950 > group
+printf '%s:x:%s:\n' gms 901 gms-admin 950 > group; echo ops:x:960:admin >> group
 mount --bind /run/etc /etc; cd /; chown 901:901 /run/gms /run/state
 as() { user=$1 groups=$2; shift 2; setpriv --reuid $user --regid $user --groups $groups "$@"; }
 member() { as 901 901 gms run "$@"; }
@@ -157,7 +169,6 @@ fn only_operators_command_jobs_and_read_their_output() {
         done
         refuses 'may not use' other gms status --at unix:/run/gms/gms.sock
         says 'admin (uid 903) gave the command: run roots' other gms why roots
-        refuses '' grep 'every local user' /run/log
 
         # The user of gms-job@ on two hosts, of which only the second has a hook.
         mkdir -m 777 /run/out
@@ -180,6 +191,112 @@ fn only_operators_command_jobs_and_read_their_output() {
 
 #[test]
 #[ignore = "needs root"]
+fn by_default_other_users_give_no_commands() {
+    on_packaged_host(
+        r#"
+        printf '%s\n' '# gms: name=roots' '0 3 1 1 * echo private' > /run/crontab; chmod 600 /run/crontab
+        gms cron /run/crontab --alone --name a --member-timeout 1s &
+        soon scheduled gms jobs
+        says succeeded gms jobs run roots --wait
+        soon private gms jobs logs roots
+        for command in 'jobs run roots' 'jobs pause roots' 'jobs show roots' 'jobs logs roots' drain leave 'remove a --reason x'; do
+            refuses 'other (uid 904) is none: use sudo, or restart the member with --operators' other gms $command
+        done
+        refuses 'is the job of an operator' other gms lead roots --at 127.0.0.1:7780 --priority 9 -- true
+        says alive other gms members
+        says mine other gms lock free echo mine
+        other gms lead its --at 127.0.0.1:7780 -- sleep 1000 &
+        soon 'its.*running' gms jobs
+        refuses 'is the job of the user other' job gms lead its --at 127.0.0.1:7780 -- true
+
+        # At the port, the account database says who is in the group.
+        member --name b --bind 127.0.0.1:0 --http 127.0.0.1:7781 --operators ops &
+        gms wait --at 127.0.0.1:7781
+        says 'no longer drains' as 903 903 gms undrain --at 127.0.0.1:7781
+        refuses 'join the group ops' other gms undrain --at 127.0.0.1:7781
+
+        # In a user namespace, all users without a mapping look like its user 65534.
+        unshare --map-user 65534 --map-group 65534 gms run --insecure --bind 127.0.0.1:0 --http 127.0.0.1:7782 &
+        gms wait --at 127.0.0.1:7782
+        refuses "can't tell which user asks" other gms undrain --at 127.0.0.1:7782
+        "#,
+    );
+}
+
+//= docs/protocol.md#wr-36
+#[test]
+#[ignore = "needs root"]
+fn without_a_key_only_operators_join() {
+    let script = r#"
+        guest='gms run --join 127.0.0.1:7790 --bind 127.0.0.1:0 --http off'
+        member --name a --operators ops 2> /run/log &
+        gms wait
+        refuses 'runs as another user' other $guest --join-timeout 5s --insecure --name stranger
+        soon 'refused a process of the user with uid 904' cat /run/log
+        # Root joins no member of another user, even one that would admit root.
+        refuses 'runs as another user' $guest --join-timeout 5s --name roots
+        as 903 903 $guest --name admins --operators gms &
+        soon admins gms members
+        says 'only operators can' gms doctor --join 127.0.0.1:7790 --bind 127.0.0.1:0 --http off
+        "#;
+    for transport in ["udp", "quic"] {
+        on_packaged_host(&format!("export GMS_TRANSPORT={transport}{script}"));
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_follower_keeps_to_the_first_account() {
+    on_packaged_host(
+        r#"
+        gms run --name roots & first=$!
+        gms wait
+        gms members --watch --json > /run/lists 2>&1 &
+        soon roots cat /run/lists
+        gms leave; wait $first
+        other gms run --name impostor --member-timeout 1s & second=$!
+        soon 'uid 904 listens there now, and not the one with uid 0' cat /run/lists
+        gms wait --ready
+        gms leave; wait $second
+        gms run --name again --member-timeout 1s &
+        soon again cat /run/lists
+        refuses '' grep impostor /run/lists
+        "#,
+    );
+}
+
+#[test]
+fn a_reload_replaces_the_http_secret() {
+    let dir = TempDir::new().unwrap();
+    let [secret, old] = ["secret", "old"].map(|name| dir.path().join(name).display().to_string());
+    let write = |file: &str, text: &str| {
+        fs::write(file, text).unwrap();
+        fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    };
+    write(&secret, "first");
+    write(&old, "first");
+    let mut member = Member::start_at("a", "127.0.0.1:0", &[], &["--http-secret", &secret]);
+    member.wait_lease();
+    let lead = ["lead", "job", "--at", &member.http, "--http-secret", &secret, "--", "sleep", "1000"];
+    let _job = Guard(gms(&lead).spawn().unwrap());
+    member.wait_answer("GET /v1/roles/job", |role| role["owner"] == "a");
+    let undrain = |file: &str| streams(&mut gms(&["undrain", "--at", &member.http, "--http-secret", file]));
+    write(&secret, "second");
+    member.signal(Signal::HUP);
+    until("the new secret", || undrain(&secret), |answer| answer.0 == 0);
+    assert!(undrain(&old).2.contains("the secret is wrong"));
+    // The client can give its turn up only with the new secret.
+    printed(&["drain", "--at", &member.http, "--http-secret", &secret]);
+
+    write(&secret, "");
+    member.signal(Signal::HUP);
+    member.wait_answer("GET /v1/status", |status| status.to_string().contains("the secret in use stays"));
+    write(&old, "second");
+    assert_eq!(undrain(&old).0, 0);
+}
+
+#[test]
+#[ignore = "needs root"]
 fn the_secret_counts_at_the_socket_too() {
     on_packaged_host(
         r#"
@@ -190,6 +307,8 @@ fn the_secret_counts_at_the_socket_too() {
         # This doctor lacks the key, and must not judge the member by its own flags.
         gms doctor > /run/doctor
         grep -q 'only operators can command jobs on a' /run/doctor
+        says 'no longer drains' admin gms undrain
+        refuses "need the member's secret" other gms undrain
         job gms lead web --at 127.0.0.1:7780 --http-secret /run/secret -- sleep 1000 &
         soon 'web.*running' gms roles
         refuses 'is the job of an operator' job gms lock -n web --at unix:/run/gms/gms.sock true
@@ -224,12 +343,10 @@ fn commands_find_the_packages_settings_and_socket() {
         done
         refuses 'no member answers' gms members --at 127.0.0.1:7780
 
-        # A member reads no file of the package, so it has no key and no operators.
-        echo '0 3 1 1 * true' > /run/crontab
-        gms cron /run/crontab --alone --name own --bind 127.0.0.1:0 2> /run/own &
-        soon 'every local user can run.*add --operators' cat /run/own
-        gms cron /run/crontab --crontab-name second --at 127.0.0.1:7780 2> /run/client &
-        soon 'every local user can run.*the member own' cat /run/client
+        # A member reads no file of the package, so it has no group of operators.
+        gms run --name own --bind 127.0.0.1:0 &
+        soon own gms members
+        refuses 'admin (uid 903) is none' admin gms drain
         "#,
     );
 }

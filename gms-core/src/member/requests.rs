@@ -122,6 +122,20 @@ impl Member {
         single.filter(|(index, _)| !self.kind_at(*index).is_lock).map(|(_, request)| request.role.as_str())
     }
 
+    /// Returns the names of the roles and groups that the member's own process asks for. Locks don't count.
+    #[doc(hidden)]
+    pub fn own_roles(&self) -> impl Iterator<Item = &str> {
+        let is_own = |kind: Kind| !kind.is_client && !kind.is_lock;
+        let own = self.roles.iter().enumerate().filter(move |(index, _)| is_own(self.kind_at(*index)));
+        own.map(|(_, request)| request.role.as_str())
+    }
+
+    /// Returns whether the member asks for anything on behalf of a client.
+    #[doc(hidden)]
+    pub fn has_clients(&self) -> bool {
+        (0..self.roles.len()).any(|index| self.kind_at(index).is_client)
+    }
+
     /// Returns the index of the request for `role`, if that is one of the [jobs](Self::jobs).
     pub(crate) fn job_index(&self, role: &str) -> Option<usize> {
         self.request_index((false, role)).filter(|index| !self.kind_at(*index).is_lock)

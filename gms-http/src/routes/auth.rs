@@ -5,10 +5,10 @@
 //! too.
 
 use axum::http::{HeaderMap, StatusCode, header};
-use subtle::ConstantTimeEq as _;
 
 use crate::app::{Access, Writes};
 use crate::problem::Problem;
+use crate::secret::Secret;
 
 /// Lets a write through, or says what it lacks.
 pub(super) fn check_write(writes: &Writes, headers: &HeaderMap) -> Result<(), Problem> {
@@ -87,8 +87,8 @@ pub(super) fn has_secret(access: &Access, headers: &HeaderMap) -> bool {
     access.secret.as_ref().is_some_and(|secret| bears(headers, secret))
 }
 
-fn bears(headers: &HeaderMap, secret: &str) -> bool {
-    sent_secret(headers).is_some_and(|sent| sent.trim().as_bytes().ct_eq(secret.as_bytes()).into())
+fn bears(headers: &HeaderMap, secret: &Secret) -> bool {
+    sent_secret(headers).is_some_and(|sent| secret.matches(sent.trim()))
 }
 
 #[cfg(test)]

@@ -62,15 +62,14 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     Ok(convert::claim(id, state))
 }
 
-/// With `--operators`, a job's name belongs to one user. This refuses the claims of others.
+/// A job's name belongs to one user. This refuses the claims of others.
 async fn register(
     call: &Call<ClaimRequest>,
     request: &ClaimRequest,
 ) -> Result<Option<Registration>, Problem> {
     let name = [&request.role, &request.lock, &request.shards].into_iter().flatten().next();
     // The core rejects an invalid name later.
-    let is_guarded = |name: &&String| call.app.extras.accounts.has_operators() && is_name(name);
-    let Some(name) = name.filter(is_guarded) else { return Ok(None) };
+    let Some(name) = name.filter(|name| is_name(name)) else { return Ok(None) };
     let party = call.caller.party(&call.app).await;
     call.app.runs.admit(name, request.lock.is_some(), party, call.caller.pid).await.map(Some)
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::call::Call;
 use crate::archive::Archive;
+use crate::caller::describe;
 
 /// A command under way. Dropping this records it, because a client that hangs up does not take it back.
 pub(super) struct Pending(Option<(Archive, PastCommand)>);
@@ -26,16 +27,15 @@ impl Pending {
         let (app, caller) = (&call.app, call.caller);
         let mut it = PastCommand::default();
         if let Some(uid) = caller.uid {
-            it.user = app.extras.accounts.name_of(uid).await;
+            it.user = app.extras.accounts.name(uid).await;
         }
         (it.at, it.me) = (convert::stamp(clock::wall()), app.runs.name.clone());
         (it.uid, it.address) = (caller.uid, caller.address.map(|address| address.to_string()));
         let from = it.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
-        it.by = match (&it.user, it.uid) {
-            (Some(name), Some(uid)) => format!("{name} (uid {uid})"),
-            (None, Some(uid)) => format!("uid {uid}"),
-            _ if caller.has_secret => format!("a holder of the secret{from}"),
-            _ => format!("a local user{from}"),
+        it.by = match it.uid {
+            Some(uid) => describe(uid, it.user.as_deref()),
+            None if caller.has_secret => format!("a holder of the secret{from}"),
+            None => format!("a local user{from}"),
         };
         // `/v1/roles/{name}/move` has the kind `roles` and the command `move`. `/v1/drain` has no kind.
         let path = spec.path.trim_start_matches("/v1/");

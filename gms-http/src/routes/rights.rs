@@ -1,10 +1,10 @@
-//! Who may use which route of a member that has `--operators`. A route that is not listed is for operators.
+//! Who may use which route. A route that is not listed is for operators.
 
 use gms_api::routes::{self as r, Spec};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Right {
-    /// Any client that reaches the listener, as without operators.
+    /// Any client that reaches the listener.
     Open,
     /// The user that the job belongs to. The handler checks that.
     Claimant,

@@ -29,14 +29,14 @@ pub(super) async fn output(call: Call<OutputRequest>) -> Result<RunOutput, Probl
     }
     // A supervisor passes the output of a run that failed on another host to `--on-failure`.
     let party = caller.party(&call.app).await;
-    if caller.pid.is_some_and(|pid| runs.has_candidate(&call.name, &party, pid)) {
+    if caller.uid.is_some() && runs.has_candidate(&call.name, &party, caller.pid) {
         let kept = runs.output(&call.name, &request).await?;
         // The name may have been another party's job.
         if kept.run.claimant == Some(party.code()) {
             return Ok(kept);
         }
     }
-    Err(caller.refuse(&call.app))
+    Err(caller.refuse(&call.app).await)
 }
 
 pub(super) async fn keep(call: Call<RunOutput>) -> Result<PastRun, Problem> {

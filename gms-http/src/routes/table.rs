@@ -112,10 +112,11 @@ impl Gate {
         let caller = if right == Right::Open {
             Caller::default()
         } else {
-            Caller::of(&self.app.extras.accounts, &head, auth::has_secret(&self.access, &head.headers))
+            let has_secret = auth::has_secret(&self.access, &head.headers);
+            Caller::of(&self.app.extras.accounts, &head, has_secret).await
         };
         if right == Right::Operator && !caller.is_operator {
-            return Err(caller.refuse(&self.app));
+            return Err(caller.refuse(&self.app).await);
         }
         // The list of all roles stays, because the dashboard and `gms drain` read it.
         if (spec.path.starts_with("/v1/roles/") || spec.path.starts_with("/v1/claims"))

@@ -56,7 +56,8 @@ impl RunKeeper {
             if name == self.name {
                 answers.insert(name, Some(Some(self.catalog.of(role))));
             } else if asking.len() < ASKED_MAX {
-                let (keeper, question) = (self.clone(), Question::Definitions { role: role.into() });
+                let keeper = self.clone();
+                let question = Question::Definitions { role: role.into(), is_guarded: self.is_guarded };
                 asking.spawn(async move { (name, keeper.ask(id, &question, ANSWER_MAX).await.ok()) });
             } else {
                 answers.insert(name, None);

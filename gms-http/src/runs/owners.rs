@@ -1,8 +1,8 @@
 //! Finds out which user a job's name belongs to across the cluster, so that no other user can take the job.
 //!
 //! Here the *owner* is that user (a [`Party`]), and a *claim* is a client's request to run the job. The
-//! replicated state names no users, so members with `--operators` ask each other. The owner is the
-//! highest-ranking party with a claim, or else the party of the job's newest run.
+//! replicated state names no users, so the members ask each other. The owner is the highest-ranking party
+//! with a claim, or else the party of the job's newest run. What a member's own process asks for is an operator's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -80,7 +80,7 @@ impl RunKeeper {
     }
 
     /// Whether this process of `party` is a candidate for the job.
-    pub(crate) fn has_candidate(&self, name: &str, party: &Party, pid: i32) -> bool {
+    pub(crate) fn has_candidate(&self, name: &str, party: &Party, pid: Option<i32>) -> bool {
         self.register.has_candidate(name, party, pid)
     }
 
@@ -95,6 +95,9 @@ impl RunKeeper {
             (State::Joining, _) => return Err(ClaimError::Starting.into()),
             _ => return Err(ClaimError::NoMajority.into()),
         };
+        if view.records().flat_map(Member::own_roles).any(|role| key(role) == key(name)) {
+            return Ok(Some(Party::Operator));
+        }
         // First round: ask the members that want to run the job for their live claims.
         let wants_job = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
         let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(wants_job);
@@ -122,9 +125,12 @@ impl RunKeeper {
         Ok(answers.into_iter().filter_map(|it| it.ran).max().and_then(|(_, code)| Party::read(&code)))
     }
 
-    /// The other members with `--operators`. Only they identify their clients.
+    /// The other members that identify their clients.
     fn peers<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Member> {
-        view.records().filter(|member| member.name != self.name && has_operators(member))
+        // An embedded member does not say whether it serves the API, and may not answer if it does not.
+        let is_embedded_api = |member: &Member| member.access().is_none() && member.has_clients();
+        let others = view.records().filter(|member| member.name != self.name);
+        others.filter(move |member| has_operators(member) || is_embedded_api(member))
     }
 
     async fn ask_about(&self, name: &str, members: &[&Member]) -> Vec<Result<Ownership, Problem>> {
@@ -149,12 +155,16 @@ impl RunKeeper {
         // The token of the last view for which all members have answered.
         let mut compared = None;
         loop {
-            if tokio::time::timeout(LOOK_EVERY, self.register.news.notified()).await.is_ok() {
+            let pause = if self.register.is_empty() { Duration::MAX } else { LOOK_EVERY };
+            if tokio::time::timeout(pause, self.register.news.notified()).await.is_ok() {
                 compared = None;
             }
             let Some(view) = self.control.view().filter(|view| Some(view.token()) != compared) else {
                 continue;
             };
+            for role in view.records().flat_map(Member::own_roles) {
+                self.register.hear(role, &Party::Operator);
+            }
             let mut asking = BTreeMap::<_, BTreeSet<_>>::new();
             for member in self.peers(&view) {
                 for wish in &member.roles {
@@ -199,8 +209,8 @@ impl Ownership {
 fn foreign_job_error(name: &str, owner: &Party) -> Problem {
     let name = label(name);
     let next = match owner {
-        Party::Operator => "claim it as an operator at the member's socket",
-        _ => "claim it as that user at the member's socket",
+        Party::Operator => "claim it as an operator",
+        _ => "claim it as that user",
     };
     let detail = format!(
         "{name} is the job of {owner}: choose another name, or {next}; to give the job to another user, stop it \

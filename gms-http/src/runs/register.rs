@@ -1,4 +1,4 @@
-//! Records which user has a *claim*, a request to run a job, on each name at a member with `--operators`.
+//! Records which user has a *claim*, a request to run a job, on each name at this member.
 //!
 //! Another user with a claim could be given the job, and so suppress it or change its schedule. So a job's
 //! name belongs to one [`Party`]. A party of higher rank takes it from a lower one, whose claims then end.
@@ -13,9 +13,9 @@ use tokio::sync::{Notify, oneshot};
 /// The identity of the client that makes a claim.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Party {
-    /// An anonymous client of the TCP port.
+    /// A client whose user the kernel can't name.
     Anyone,
-    /// A user at the socket.
+    /// A user of the member's host.
     User(String),
     Operator,
 }
@@ -55,7 +55,7 @@ impl Party {
 impl fmt::Display for Party {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Anyone => f.write_str("a client of the port"),
+            Self::Anyone => f.write_str("a client of an unknown user"),
             Self::User(name) => write!(f, "the user {name}"),
             Self::Operator => f.write_str("an operator"),
         }
@@ -160,6 +160,7 @@ impl Register {
         names.last_number += 1;
         let number = names.last_number;
         let (_evict_on_drop, evicted) = oneshot::channel();
+        let was_empty = names.all.is_empty();
         let entry = names.all.entry(key(name).into()).or_default();
         if let Some(owner) = entry.owner().filter(|owner| party.yields_to(owner)) {
             return Err(owner.clone());
@@ -168,6 +169,9 @@ impl Register {
         if !is_lock && entry.owner() != Some(&party) {
             entry.evict_below(name, &party);
             entry.told.clear();
+            self.news.notify_one();
+        } else if was_empty && party != Party::Operator {
+            // A member's own job may take the name of this lock.
             self.news.notify_one();
         }
         let claims = if is_lock { &mut entry.locks } else { &mut entry.jobs };
@@ -179,9 +183,13 @@ impl Register {
         self.lock().all.get(key(name))?.owner().cloned()
     }
 
-    /// Whether this process of `party` is a candidate for the job.
-    pub(super) fn has_candidate(&self, name: &str, party: &Party, pid: i32) -> bool {
-        let is_it = |claimant: &Claimant| claimant.party == *party && claimant.pid == Some(pid);
+    pub(super) fn is_empty(&self) -> bool {
+        self.lock().all.is_empty()
+    }
+
+    /// Whether this process of `party` is a candidate for the job. At the port, all its processes count as one.
+    pub(super) fn has_candidate(&self, name: &str, party: &Party, pid: Option<i32>) -> bool {
+        let is_it = |claimant: &Claimant| claimant.party == *party && claimant.pid == pid;
         self.lock().all.get(key(name)).is_some_and(|name| name.jobs.values().any(is_it))
     }
 

@@ -15,12 +15,14 @@ use std::time::Duration;
 use axum::Router;
 use axum::response::Response;
 use futures_util::FutureExt as _;
+use gms_net::accounts::SocketOwners;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use socket2::SockRef;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -48,6 +50,7 @@ pub(crate) async fn serve(
 ) {
     let mut connections = Connections::new(*limits);
     let http = http(limits);
+    let owners = if matches!(kind, Kind::Unix) { None } else { SocketOwners::open().ok() };
     let mut stops = pin!(stop(stopped.clone()));
     loop {
         let stream = tokio::select! {
@@ -62,6 +65,7 @@ pub(crate) async fn serve(
         };
         let mut state = ConnectionState::new();
         state.address = rustix::net::getpeername(&stream).ok().flatten().and_then(|it| it.try_into().ok());
+        state.uid = owners.as_ref().and_then(|owners| owners.of_caller(&SockRef::from(&stream)));
         let (http, router, stopped) = (http.clone(), router.clone(), stopped.clone());
         let (kind, patience, own_state) = (kind.clone(), limits.request_takes, state.clone());
         let task = async move {

@@ -37,7 +37,10 @@ pub async fn open_patient_at(at: &str) -> QuicTransport {
     const LONG_ENOUGH: Duration = Duration::from_secs(100 * 24 * 3600);
     let mut limits = Limits::default();
     limits.dial_wait = LONG_ENOUGH;
-    let builder = QuicTransport::builder(CLUSTER).member_timeout(LONG_ENOUGH).limits(limits);
+    let builder = QuicTransport::builder(CLUSTER)
+        .insecure(at.starts_with("0.0.0.0"))
+        .member_timeout(LONG_ENOUGH)
+        .limits(limits);
     builder.bind(at).await.unwrap()
 }
 

@@ -187,3 +187,11 @@ async fn a_transport_at_the_address_of_another_that_is_gone_is_reached_at_once()
 async fn a_replica_replaces_the_founder() {
     replaces_the_founder(open().await, open().await).await;
 }
+
+//= docs/protocol.md#wr-36
+#[tokio::test]
+async fn beyond_loopback_it_needs_certificates_or_the_word_insecure() {
+    let error = QuicTransport::bind(CLUSTER, "0.0.0.0:0").await.unwrap_err();
+    assert!(error.to_string().contains("with certificates, or call insecure(true)"), "{error}");
+    QuicTransport::builder(CLUSTER).insecure(true).bind("0.0.0.0:0").await.unwrap();
+}

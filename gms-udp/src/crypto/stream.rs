@@ -29,6 +29,8 @@ const LEAD_SEALED: u8 = b'S';
 /// The whole response to a peer with a wrong or missing key. No plaintext response starts with this
 /// byte.
 pub(crate) const REJECTION: u8 = b'R';
+/// The whole response of a transport without a key to a peer whose user is no operator.
+pub(crate) const USER_REJECTION: u8 = b'U';
 const RANDOM_BYTES: usize = 16;
 const GREETING_BYTES: usize = 1 + 1 + 2 + RANDOM_BYTES;
 const RESPONSE_BYTES: usize = 1 + RANDOM_BYTES;
@@ -65,6 +67,7 @@ pub(crate) enum StreamFault {
 fn rejection(first: Option<&u8>) -> Option<Misfit> {
     match *first? {
         REJECTION => Some(Misfit::Key),
+        USER_REJECTION => Some(Misfit::User),
         LEAD_QUIC => Some(Misfit::Transport),
         _ => None,
     }

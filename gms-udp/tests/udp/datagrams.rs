@@ -45,7 +45,7 @@ async fn exchange_at(at: &str) {
 #[gms_lab::test]
 #[ignore = "needs IPv6"]
 async fn a_dual_stack_transport_speaks_with_both_families_and_shows_ipv4_as_ipv4() {
-    let dual = UdpTransport::bind("[::]:0").await.unwrap();
+    let dual = UdpTransport::builder().insecure(true).bind("[::]:0").await.unwrap();
     let v4 = open().await;
     let v6 = UdpTransport::bind("[::1]:0").await.unwrap();
     let port = addr(&dual).port();

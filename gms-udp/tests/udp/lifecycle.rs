@@ -114,3 +114,14 @@ async fn an_address_that_becomes_free_within_a_moment_is_taken() {
 async fn a_replica_replaces_the_founder() {
     replaces_the_founder(open().await, open().await).await;
 }
+
+//= docs/protocol.md#wr-36
+#[tokio::test]
+async fn beyond_loopback_it_needs_a_key_or_the_word_insecure() {
+    let error = UdpTransport::bind("0.0.0.0:0").await.unwrap_err();
+    assert_matches!(error, BindError::Exposed { .. });
+    assert!(error.to_string().contains("give the builder keys, or call insecure(true)"), "{error}");
+    UdpTransport::builder().insecure(true).bind("0.0.0.0:0").await.unwrap();
+    let key: gms_udp::Key = gms_udp::Key::generate().unwrap().parse().unwrap();
+    UdpTransport::builder().keys(key.into()).bind("0.0.0.0:0").await.unwrap();
+}

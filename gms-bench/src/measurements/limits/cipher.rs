@@ -83,7 +83,7 @@ impl Cipher {
 /// A transport on loopback, with the key of [`Cipher`] or without any.
 pub(super) async fn transport(has_key: bool) -> Result<UdpTransport, BindError> {
     let builder = UdpTransport::builder();
-    let builder = if has_key { builder.keys(gms_udp::KeyRing::from(key())) } else { builder };
+    let builder = if has_key { builder.keys(gms_udp::KeyRing::from(key())) } else { builder.insecure(true) };
     builder.bind("127.0.0.1:0").await
 }
 

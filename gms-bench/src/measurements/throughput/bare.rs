@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Opens a peer's transport. It has no key, so that it accepts its own datagrams.
 pub(super) fn bind_peer(addr: SocketAddr) -> Binding {
-    Box::pin(async move { Ok(Box::new(UdpTransport::builder().bind_addr(addr).await?) as _) })
+    Box::pin(async move { Ok(Box::new(UdpTransport::builder().insecure(true).bind_addr(addr).await?) as _) })
 }
 
 /// Opens the measured socket.

@@ -21,7 +21,7 @@ pub(super) fn check(args: &RunArgs, http_ca: Option<&PathBuf>) -> Vec<String> {
     if let (Some(cert), Some(key)) = (&outside.http_cert, &outside.http_key) {
         failures.extend(gms_http::Options::new().tls(cert, key).err().map(Failure::from));
     }
-    failures.extend(operators::group(outside).err());
+    failures.extend(operators::accounts(outside).err());
     failures.extend(outside.socket.as_ref().and_then(|path| check_socket(path).err()));
     failures.extend(stored_seeds(args).err());
     let mut wrong: Vec<String> = failures.into_iter().map(|failure| failure.sentence).collect();

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gms_api::client::{Error, ErrorKind};
+use gms_api::client::{Blocking, Error, ErrorKind};
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use gms_core::clock;
 use gms_core::roles::label;
@@ -16,7 +16,6 @@ use super::{heading, missed_lines, text, warn_of_missing};
 use crate::args::LogsArgs;
 use crate::exit::{Code, Failure};
 use crate::output;
-use crate::remote::Writer;
 use crate::render::json;
 
 const PERIOD: Duration = Duration::from_millis(500);
@@ -31,7 +30,7 @@ const DONE_MAX: usize = 4096;
 type Key = (u64, u64, u32);
 
 struct Follower<'a> {
-    member: &'a Writer,
+    member: &'a Blocking,
     args: &'a LogsArgs,
     /// The runs before this one are too old to print.
     first: Option<Key>,
@@ -49,7 +48,7 @@ struct Follower<'a> {
 }
 
 /// Returns only with a failure.
-pub(super) fn follow(member: &Writer, args: &LogsArgs, mut all: Runs) -> Result<Code, Failure> {
+pub(super) fn follow(member: &Blocking, args: &LogsArgs, mut all: Runs) -> Result<Code, Failure> {
     check(member, args, &all)?;
     warn_of_missing(&all);
     if all.running.is_none() {
@@ -79,7 +78,7 @@ pub(super) fn follow(member: &Writer, args: &LogsArgs, mut all: Runs) -> Result<
 }
 
 /// Refuses now what would otherwise wait for ever, or fail at the next run.
-fn check(member: &Writer, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
+fn check(member: &Blocking, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
     let role = member.ask(async |client| client.role(&args.role).await)?;
     if all.runs.is_empty() && role.owner.is_some() && role.job.is_none_or(|job| job.schedule.is_none()) {
         let name = label(&args.role);
@@ -98,14 +97,14 @@ fn check(member: &Writer, args: &LogsArgs, all: &Runs) -> Result<(), Failure> {
     }
 }
 
-fn fetch(member: &Writer, args: &LogsArgs, run: &PastRun, from: u64) -> Result<RunOutput, Error> {
+fn fetch(member: &Blocking, args: &LogsArgs, run: &PastRun, from: u64) -> Result<RunOutput, Error> {
     let mut request = OutputRequest::from(run);
     request.from = Some(from);
     // A refusal comes in place of the output, and always starts at offset 0.
     Ok(member.ask(async |client| client.run_output(&args.role, request.clone()).await)?.since(from))
 }
 
-fn next_list(member: &Writer, role: &str) -> Result<Runs, Failure> {
+fn next_list(member: &Blocking, role: &str) -> Result<Runs, Failure> {
     let (began, mut has_warned) = (clock::now(), false);
     loop {
         std::thread::sleep(PERIOD);

@@ -1,14 +1,14 @@
 //! `gms jobs pause` and `resume`, for one job or for all.
 
 use futures_util::future::join_all;
-use gms_api::client::{Client, Error};
+use gms_api::client::{Blocking, Client, Error};
 use gms_api::{JobState, Ordered, Role};
 use gms_core::roles::label;
 
 use crate::args::PauseArgs;
 use crate::exit::Failure;
 use crate::output;
-use crate::remote::{self, Writer};
+use crate::remote;
 
 /// This many orders wait for the cluster together, each on a connection of its own.
 const BATCH: usize = 16;
@@ -47,7 +47,7 @@ pub(super) fn resume(args: &PauseArgs) -> Result<(), Failure> {
 }
 
 /// Fails where the list may be incomplete, because the operator would take a success for all jobs.
-fn schedules(member: &Writer) -> Result<Vec<Role>, Failure> {
+fn schedules(member: &Blocking) -> Result<Vec<Role>, Failure> {
     if member.ask(Client::view)?.schedules.as_deref() == Some("restoring") {
         return Err(Failure::fault(
             "the cluster is still restoring its schedules: see gms status, and try again",
@@ -71,7 +71,7 @@ fn is_paused(role: &Role) -> bool {
 
 /// Calls `send` for each job, and prints `done` after the name of each that succeeded.
 fn order(
-    member: &Writer,
+    member: &Blocking,
     jobs: &[String],
     send: impl AsyncFn(&Client, &str) -> Result<Ordered, Error>,
     done: &str,
@@ -84,7 +84,7 @@ fn order(
             if answers.iter().all(Result::is_err) {
                 answers.swap_remove(0)?;
             }
-            Ok(answers)
+            Ok::<_, Error>(answers)
         });
         let answers = match answers {
             Ok(answers) => answers,

@@ -18,7 +18,9 @@ pub(super) fn command(args: &OrderArgs, as_json: bool) -> Result<Code, Failure> 
         output::warn(&format!("{name} did not answer: see gms status"));
     }
     for name in &all.withheld {
-        output::warn(&format!("{name} gives commands only to members that have --operators: ask on {name}"));
+        output::warn(&format!(
+            "{name} gives commands only to members that keep them from other users: ask on {name}"
+        ));
     }
     Ok(if all.silent.is_empty() && all.withheld.is_empty() { Code::Success } else { Code::Fault })
 }

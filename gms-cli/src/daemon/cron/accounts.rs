@@ -2,13 +2,11 @@
 //!
 //! It asks `getent` and `id`, which also know the users of LDAP and other directories.
 
-use std::process::Command;
-
 use rustix::process::{getegid, geteuid};
 
-use crate::daemon::guard::{Awaited, Identity};
+use crate::daemon::guard::Identity;
 use crate::daemon::jobs::Account;
-use crate::daemon::operators::{ID_FIELD, NAME_FIELD, entry_in_file, entry_of_system};
+use crate::daemon::operators::{ID_FIELD, NAME_FIELD, entry_in_file, entry_of_system, groups};
 
 /// The user of this process. In a container, it may have no name.
 pub(super) fn own() -> Account {
@@ -37,10 +35,4 @@ pub(super) fn named(name: &str) -> Result<Account, String> {
 /// The fields of `passwd(5)` for the user that has `key` in this `field`.
 fn entry(key: &str, field: usize) -> Option<[String; 7]> {
     entry_of_system("passwd", key).or_else(|| entry_in_file("passwd", key, field))?.try_into().ok()
-}
-
-fn groups(user: &str) -> Option<Vec<u32>> {
-    let output = Awaited::output(Command::new("id").args(["-G", "--", user])).ok()?;
-    let text = String::from_utf8(output.stdout).ok().filter(|text| !text.is_empty())?;
-    text.split_whitespace().map(|group| group.parse().ok()).collect()
 }

@@ -21,7 +21,7 @@ use super::no_thread;
 use super::{crontab, holder};
 use crate::args::{At, LeadArgs, LockArgs, LogFormat, OutsideArgs, Secret};
 use crate::daemon::guard::{self, Caller, SIGNALS, Standby, Stops};
-use crate::daemon::{executable, logging, operators, realtime};
+use crate::daemon::{executable, logging, realtime};
 use crate::exit::{Code, Failure};
 use crate::{output, remote};
 
@@ -45,11 +45,7 @@ pub(crate) fn serve(
     let at = At { at: at.into(), timeout: CONNECT_TIMEOUT, http_ca };
     let secret = Secret { http_secret: outside.http_secret.clone() };
     let (members, open_timeout) = Remote::all(&at, &secret, &job.program.watches)?;
-    let member = remote::client(&at, &secret)?;
     execute(job, (&outside.log, outside.log_format), async |job| {
-        if job.is_crontab() {
-            tokio::spawn(operators::warn_of_member(member));
-        }
         let driver = Driver::new(job, Standby::default(), Source::Remote(members, open_timeout))?;
         match crontab::run_with_lines(driver).await {
             Finish::Stopped => Ok(0),

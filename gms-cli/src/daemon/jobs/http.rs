@@ -26,7 +26,7 @@ use super::job::Job;
 use crate::args::{At, Secret};
 use crate::daemon::guard::Watches;
 use crate::exit::Failure;
-use crate::remote;
+use crate::{files, remote};
 use answers::{obstacle, released, shows_drain, status};
 
 /// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
@@ -38,8 +38,7 @@ static NO_PROOF_WARNING: Once = Once::new();
 /// One address of `--at`.
 pub(super) struct Remote {
     address: String,
-    /// Finds the member's Unix socket, to use in place of a TCP address.
-    socket: remote::LocalSocket,
+    secret: Secret,
     /// Shares the proof's connection with the *guardians*, the helper processes that outlive each program.
     watches: Arc<Watches>,
     /// The proof's id. All claims of this process share it.
@@ -106,7 +105,7 @@ impl Remote {
         let share = at.timeout / u32::try_from(clients.len()).unwrap_or(u32::MAX);
         let all = clients.into_iter().zip(at.at.split(',')).map(|(client, address)| Self {
             address: address.into(),
-            socket: remote::LocalSocket::new(share, secret),
+            secret: secret.clone(),
             watches: Arc::clone(watches),
             proof: tokio::sync::Mutex::default(),
             renewals: Semaphore::new(CALLS_MAX),
@@ -137,7 +136,7 @@ impl Remote {
             let closed = if let Call::Close(claim) = call { Some(claim) } else { None };
             let answer = match member.wait_for_permit(&call, timeout).await {
                 // Boxed, so that calls take little memory while they wait in the queue.
-                Ok(_permit) => Box::pin(member.call(call, job.as_deref(), timeout)).await,
+                Ok(_permit) => Box::pin(member.call_with_current_secret(call, job.as_deref(), timeout)).await,
                 Err(error) => Err(error),
             };
             let mut state = member.state();
@@ -185,6 +184,32 @@ impl Remote {
 
     fn timeout_error(&self) -> Obstacle {
         Obstacle::new(Reason::Unavailable, format!("no member at {} answered in time", self.address))
+    }
+
+    /// Repeats a denied call with the secret that is in its file now, because a reload may have replaced it.
+    async fn call_with_current_secret(
+        self: &Arc<Self>,
+        call: Call,
+        job: Option<&Job>,
+        timeout: Duration,
+    ) -> Result<Answer, Obstacle> {
+        let Some(file) = &self.secret.http_secret else { return self.call(call, job, timeout).await };
+        let answer = self.call(call.clone(), job, timeout).await;
+        let is_denied = answer.as_ref().is_err_and(|error| error.reason == Reason::Denied);
+        // A pipe can't be read again.
+        if is_denied
+            && file.is_file()
+            && let Ok(secret) = files::read_secret(file)
+        {
+            self.replace_secret(secret);
+            return self.call(call, job, timeout).await;
+        }
+        answer
+    }
+
+    fn replace_secret(&self, secret: String) {
+        let mut state = self.state();
+        state.client = state.client.clone().with_secret(secret);
     }
 
     async fn call(
@@ -259,14 +284,15 @@ impl Remote {
         Ok(Renewed { valid_for, cluster_time_ms: answer.cluster_time_ms, claims })
     }
 
-    /// Opens a claim. After a refusal it may retry: over the Unix socket, or once with a new proof.
+    /// Opens a claim. After a refusal it may retry once, with a new proof.
     async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
         // Don't long-poll yet: the safe wait depends on the timing in the first answer.
         request.wait_ms = Some(0);
         if !self.is_local()
-            && let Some(socket) = self.socket.preferred_to(&self.client(patience)).await
+            && let Some(socket) = remote::LocalSocket::new(patience, &self.secret)
+            && socket.has_member_of(&self.client(patience)).await
         {
-            self.switch_to(socket);
+            self.switch_to(socket.client);
         }
         let mut has_new_proof = false;
         loop {
@@ -276,10 +302,6 @@ impl Remote {
                 Ok(claim) => return Ok(claim),
                 Err(error) => error,
             };
-            if !is_local && let Some(socket) = self.socket.instead_of(&client, &error).await {
-                self.switch_to(socket);
-                continue;
-            }
             let error = obstacle(error);
             if error.reason != Reason::Lapsed || has_new_proof {
                 return Err(error);
@@ -322,9 +344,10 @@ impl Remote {
         }
     }
 
-    fn switch_to(&self, socket: &Client) {
+    fn switch_to(&self, socket: Client) {
         let mut state = self.state();
-        (state.client, state.is_local) = (socket.clone(), true);
+        state.client = socket;
+        state.is_local = true;
     }
 
     fn is_local(&self) -> bool {

@@ -27,7 +27,7 @@ const fn remedy(transport: TransportName) -> &'static str {
     }
 }
 
-/// Whether anyone who reaches the port may join.
+/// Whether the member has neither a key nor certificates.
 pub(super) fn is_open(args: &RunArgs) -> bool {
     let quic = &args.quic;
     // `gms.toml` can name only some of the files. QUIC then checks no certificates.
@@ -68,6 +68,14 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
             None => Ok(()),
         },
     }
+}
+
+/// Refuses a member without credentials where the kernel does not say which user owns a socket.
+pub(super) fn users_unknown(transport: TransportName) -> Failure {
+    let remedy = remedy(transport);
+    Failure::usage(format!(
+        "every local user could join, because this system can't tell them apart: {remedy}"
+    ))
 }
 
 /// Says how others can join a member at `addr` that has started its own cluster.

@@ -12,6 +12,7 @@ use gms_core::internal::{Join, parse_join};
 use gms_core::member::Member;
 use gms_http::daemon::{Extras, KeySource, Recorder, Remarks, Serving, serve_recorded};
 use gms_http::{Error, Options};
+use gms_net::accounts::Accounts;
 use gms_udp::Keys;
 use tokio::sync::watch;
 
@@ -102,11 +103,11 @@ pub(super) async fn blame_neighbour(args: &OutsideArgs, has_job: bool) -> Option
 pub(super) fn extras(
     config: Config,
     keys: Option<Keys>,
-    group: Option<(String, u32)>,
+    accounts: Accounts,
     remarks: watch::Receiver<Remarks>,
 ) -> Extras {
     let keys = keys.map(|keys| Box::new(UdpKeys(keys)) as _);
-    Extras { config: Some(config), keys, accounts: operators::accounts(group), remarks: Some(remarks) }
+    Extras { config: Some(config), keys, accounts, remarks: Some(remarks) }
 }
 
 /// Serves the member on the open port and socket.
@@ -144,7 +145,7 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
         config.http = Some(addr.to_string());
     }
     config.socket = file(&args.outside.socket);
-    config.operators = Some(operators::named(&args.outside).unwrap_or(operators::EVERYONE).into());
+    config.operators = operators::named(&args.outside).map(Into::into);
     config.key = file(&args.key);
     config.tls_cert = file(&args.quic.tls_cert);
     config.tls_key = file(&args.quic.tls_key);

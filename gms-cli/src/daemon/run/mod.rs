@@ -31,6 +31,7 @@ use std::time::Duration;
 use gms_core::event::StopReason;
 use gms_core::{Builder, Gms, Timestamp, clock};
 use gms_http::daemon::{LineSink, Recorder, Serving};
+use gms_net::accounts::{Accounts, Operators};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
 
@@ -104,9 +105,6 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     if let Some(why) = hook_mistake(&args) {
         tracing::warn!("{why}");
     }
-    if job.as_ref().is_some_and(Job::is_crontab) {
-        operators::warn_of_own_member(&args.outside);
-    }
     locked.unwrap_or_else(Denied::warn);
     service::start_sentinel(&args.sentinel);
     let result = runtime.handle.block_on(run(args, job, signals, hangup));
@@ -127,15 +125,14 @@ struct Prepared {
     trace: Option<LineSink>,
     options: gms_http::Options,
     files: reload::Files,
-    /// The name and the id of the group in `--operators`.
-    operators: Option<(String, u32)>,
+    accounts: Accounts,
 }
 
 /// Opens everything. That may take for ever: files that are named may be pipes, or on a file system that hangs.
 /// Only a member with a job has `watches`, the connections whose close tells peers of its death.
 async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepared, Failure> {
     let mut options = http::options(&args.outside)?;
-    let operators = operators::group(&args.outside)?;
+    let accounts = operators::accounts(&args.outside)?;
     let http = match http::listen(&args.outside) {
         Err(busy) if busy.code == Code::PortInUse => {
             return Err(http::blame_neighbour(&args.outside, watches.is_some()).await.unwrap_or(busy));
@@ -159,22 +156,19 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
     }
     let bind = binding::choose(&settings::with_stored_seeds(args)?).await?;
     let has_job = watches.is_some();
-    let transport = Opened::open_sharing(args, bind, watches).await.map_err(|mut failure| {
-        if has_job && failure.code == Code::PortInUse {
-            failure.sentence.push_str(
-                "\n  If a member has it, start one `gms run` on this host, and give each job --at.",
-            );
-        }
-        failure
-    })?;
+    let transport =
+        Opened::open_sharing(args, bind, accounts.clone(), watches).await.map_err(|mut failure| {
+            if has_job && failure.code == Code::PortInUse {
+                failure.sentence.push_str(
+                    "\n  If a member has it, start one `gms run` on this host, and give each job --at.",
+                );
+            }
+            failure
+        })?;
     let socket =
         args.outside.socket.as_ref().map(|path| socket::open(path, args.outside.socket_mode)).transpose()?;
-    match (&operators, &args.outside.socket) {
-        (Some(group), Some(path)) => socket::admit(path, args.outside.socket_mode, group),
-        (Some(_), None) if args.outside.http_secret.is_none() => {
-            tracing::warn!("with --operators, this member takes no commands: add --socket or --http-secret");
-        }
-        _ => {}
+    if let (Operators::Group(group), Some(path)) = (accounts.operators(), &args.outside.socket) {
+        socket::admit(path, args.outside.socket_mode, group);
     }
     let mut builder = settings::builder(args)?;
     let mut trace = None;
@@ -184,8 +178,8 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
         builder = builder.trace(Box::new(sink));
         trace = Some(lines);
     }
-    let files = reload::Files::new(args, transport.secrets(args));
-    Ok(Prepared { http, socket, bind, transport, builder, trace, options, files, operators })
+    let files = reload::Files::new(args, transport.secrets(args), options.shared_secret());
+    Ok(Prepared { http, socket, bind, transport, builder, trace, options, files, accounts })
 }
 
 /// Creates the state directory before the member does, if other files are to be opened in it.
@@ -235,7 +229,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let opening = args.clone();
     let watches = job.as_ref().map(|job| Arc::clone(&job.program.watches));
     let prepare = async move { prepare(&opening, watches).await };
-    let Prepared { http, socket, bind, mut transport, builder, trace, options, files, operators } =
+    let Prepared { http, socket, bind, mut transport, builder, trace, options, files, accounts } =
         unless_stopped(prepare, signals.next()).await?;
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
@@ -252,9 +246,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     }
     let recorder = Recorder::new(&gms, &options);
     tokio::spawn(recorder.runs().answer(&gms));
-    if operators.is_some() {
-        tokio::spawn(recorder.runs().compare_owners());
-    }
+    tokio::spawn(recorder.runs().compare_owners());
     let keeper = recorder.runs();
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
@@ -262,7 +254,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let (socket, socket_file) = socket.unzip();
     let remarks = files.reload_at(hangup);
     realtime::report_to(&remarks);
-    let extras = http::extras(config, keys, operators, remarks.subscribe());
+    let extras = http::extras(config, keys, accounts, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
     let (pump, printer) =
         Pump::start(&args.outside, recorder, &started, own_key.clone(), &gms, job.is_some(), remarks)?;

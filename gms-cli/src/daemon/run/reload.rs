@@ -1,4 +1,4 @@
-//! Reloads keys and certificates at SIGHUP, and notes which changes of `gms.toml` need a restart.
+//! Reloads keys, certificates and the HTTP secret at SIGHUP, and notes which changes of `gms.toml` need a restart.
 //!
 //! A signal can't return an error, so the results become [`Remarks`], which `gms status` shows.
 
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use gms_api::convert::warning;
-use gms_http::daemon::Remarks;
+use gms_http::daemon::{Remarks, Secret};
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
@@ -14,10 +14,13 @@ use super::transport::Secrets;
 use crate::args::RunArgs;
 use crate::args::settings::{self, Settings};
 use crate::blocking::off_the_runtime;
+use crate::files::read_secret;
 
 /// The files that a member has read.
 pub(super) struct Files {
     secrets: Option<Secrets>,
+    /// The file of `--http-secret`, and the secret in use.
+    http_secret: Option<(PathBuf, Secret)>,
     /// `gms.toml`, and what it said at the start.
     settings: Option<(PathBuf, Settings)>,
     /// The remarks on the settings in use, which no reload changes.
@@ -25,8 +28,9 @@ pub(super) struct Files {
 }
 
 impl Files {
-    pub(super) fn new(args: &RunArgs, secrets: Option<Secrets>) -> Self {
+    pub(super) fn new(args: &RunArgs, secrets: Option<Secrets>, http_secret: Option<Secret>) -> Self {
         // A pipe can't be read again.
+        let http_secret = args.outside.http_secret.clone().filter(|file| file.is_file()).zip(http_secret);
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
         let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
         let mut lasting = Remarks::default();
@@ -36,7 +40,7 @@ impl Files {
                 "if that check is for the member, rename it to member_health_cmd (GMS_MEMBER_HEALTH_CMD)";
             lasting.notes.push(warning("check_ignored", what, next));
         }
-        Self { secrets, settings, lasting }
+        Self { secrets, http_secret, settings, lasting }
     }
 
     /// Reads them at each SIGHUP. The channel has the remarks on the last time.
@@ -63,8 +67,18 @@ impl Files {
         let mut remarks = self.lasting.clone();
         match &self.secrets {
             Some(secrets) => refusals.extend(secrets.reload().err()),
+            None if self.http_secret.is_some() => {}
             None => {
                 tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on")
+            }
+        }
+        if let Some((file, secret)) = &self.http_secret {
+            match read_secret(file) {
+                Ok(read) => {
+                    secret.replace(read);
+                    tracing::info!("the HTTP secret was read again, and is in use");
+                }
+                Err(failure) => refusals.push(format!("{}; the secret in use stays", failure.sentence)),
             }
         }
         if let Some((file, started)) = &self.settings {

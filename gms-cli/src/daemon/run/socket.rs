@@ -6,6 +6,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
+use gms_net::accounts::Group;
 use rustix::fs::{Mode, RawMode};
 use rustix::net::{SocketAddrUnix, bind, listen};
 use rustix::process::umask;
@@ -84,7 +85,7 @@ fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
 }
 
 /// Opens the socket to a second group. A member without capabilities can't give the file away, but it can set an ACL.
-pub(super) fn admit(path: &Path, mode: u32, (name, group): &(String, u32)) {
+pub(super) fn admit(path: &Path, mode: u32, Group { name, id: group, .. }: &Group) {
     // The layout and the tags are those of the kernel's `linux/posix_acl_xattr.h` and `linux/posix_acl.h`.
     const VERSION: u32 = 2;
     const READ_WRITE: u32 = 6;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use gms_core::{Builder, EventStream, Gms, StartError, Transport};
+use gms_net::accounts::{Accounts, Operators};
 use gms_quic::{BindError, Certificates, Identity, QuicTransport, TlsError, TlsFiles, TlsPart};
 use gms_udp::{Keys, Protection, UdpTransport};
 
@@ -23,29 +24,35 @@ pub(super) enum Opened {
 }
 
 impl Opened {
-    /// Opens what the flags name.
+    /// Opens what the flags name, for the doctor. It only asks questions, so it takes any user's answers.
     pub(super) async fn open(args: &RunArgs, bind: SocketAddr) -> Result<Self, Failure> {
-        Self::open_sharing(args, bind, None).await
+        Self::open_sharing(args, bind, Accounts::new(Operators::Everyone, |_| None), None).await
     }
 
-    /// The same, and shares with `watches` each connection by whose close a peer detects this member's death.
+    /// Opens what the flags name, for a member. Shares with `watches` each connection by whose close a peer
+    /// detects its death.
     pub(super) async fn open_sharing(
         args: &RunArgs,
         bind: SocketAddr,
+        accounts: Accounts,
         watches: Option<Arc<Watches>>,
     ) -> Result<Self, Failure> {
         let bind = bind.to_string();
         match args.transport {
             TransportName::Udp => {
-                let mut builder = UdpTransport::builder().spare_sockets(true);
+                // A key file opts in with a line `insecure`, even if that is its only one.
+                let insecure = args.insecure || args.key.is_some();
+                let mut builder =
+                    UdpTransport::builder().spare_sockets(true).insecure(insecure).accounts(accounts);
                 if let Some(file) = &args.key {
                     builder = builder.keys(crate::files::read_keys(file)?);
                 }
                 if let Some(watches) = watches {
                     builder = builder.share_watches(move |connection| watches.keep(connection));
                 }
-                let bound = builder.bind(&bind).await.map_err(|error| {
-                    bind_failure(&error, matches!(error, gms_udp::BindError::InUse { .. }))
+                let bound = builder.bind(&bind).await.map_err(|error| match error {
+                    gms_udp::BindError::UsersUnknown => access::users_unknown(args.transport),
+                    _ => bind_failure(&error, matches!(error, gms_udp::BindError::InUse { .. })),
                 })?;
                 if let Some(file) = &args.key {
                     log_keys(file, &bound.keys());
@@ -55,6 +62,7 @@ impl Opened {
             TransportName::Quic => {
                 let mut builder =
                     QuicTransport::builder(&args.cluster).identity(identity(args)).spare_sockets(true);
+                builder = builder.insecure(args.insecure).accounts(accounts);
                 if let Some(timeout) = super::settings::member_timeout(args) {
                     builder = builder.member_timeout(timeout);
                 }
@@ -64,6 +72,7 @@ impl Opened {
                 match builder.bind(&bind).await {
                     Ok(transport) => Ok(Self::Quic(transport)),
                     Err(BindError::Tls(error)) => Err(Failure::usage(explain_tls_error(&error))),
+                    Err(BindError::UsersUnknown) => Err(access::users_unknown(args.transport)),
                     Err(error) => Err(bind_failure(&error, matches!(error, BindError::InUse { .. }))),
                 }
             }

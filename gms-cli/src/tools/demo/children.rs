@@ -67,6 +67,8 @@ impl Member {
             ])
             .args(["--name", &name, "--join", &join.join(",")])
             // Port 0 lets the system choose.
+            // The demo has nothing to protect, and must also run where the kernel names no users.
+            .arg("--insecure")
             .args(["--bind", &local(seeds.get(n).copied().unwrap_or(0))])
             .args(["--member-timeout", &humantime::format_duration(plan.member_timeout).to_string()])
             .args(["--transport", plan.transport.into()])

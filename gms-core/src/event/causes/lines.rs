@@ -45,7 +45,7 @@ pub fn misfit(at: impl Display, answer: &SeedAnswer, own: &OwnSettings) -> Strin
 ///
 /// So the words of [`SeedAnswer`] and [`Misfit`] must stay. No other function may read a sentence of ours.
 pub fn parse_answer(text: &str) -> Option<SeedAnswer> {
-    use Misfit::{Certificate, Cluster, Family, Key, Mtu, Transport};
+    use Misfit::{Certificate, Cluster, Family, Key, Mtu, Transport, User};
     use SeedAnswer::{Isolated, NoAnswer, NotInCluster, Refused, ThisProcess, TwoProcesses, Unresolved};
     if let Some(list) = text.strip_prefix("has other seeds: ") {
         return Some(SeedAnswer::OtherSeeds(list.into()));
@@ -56,7 +56,7 @@ pub fn parse_answer(text: &str) -> Option<SeedAnswer> {
     if let Some(at) = text.strip_prefix("is in a cluster with coordinator ") {
         return at.parse().ok().map(SeedAnswer::Coordinator);
     }
-    let misfits = [Transport, Cluster, Certificate, Key, Family, Mtu].map(SeedAnswer::Misfit);
+    let misfits = [Transport, Cluster, Certificate, Key, Family, Mtu, User].map(SeedAnswer::Misfit);
     let mut fixed = [NoAnswer, Refused, Unresolved, ThisProcess, TwoProcesses, NotInCluster, Isolated]
         .into_iter()
         .chain(misfits);

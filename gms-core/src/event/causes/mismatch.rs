@@ -19,6 +19,8 @@ pub enum Mismatch {
     Key,
     /// One rejects the other's certificate.
     Certificate,
+    /// They have no credentials, and run as different users.
+    User,
     /// It has the transport of this name. `None` if ours is not known.
     Transport(Option<&'static str>),
     /// It has only IPv4 and this process only IPv6, or the reverse.
@@ -52,6 +54,7 @@ impl Mismatch {
         Some(match answer {
             SeedAnswer::Misfit(Misfit::Key) => Self::Key,
             SeedAnswer::Misfit(Misfit::Certificate) => Self::Certificate,
+            SeedAnswer::Misfit(Misfit::User) => Self::User,
             // Only these two transports recognise each other.
             SeedAnswer::Misfit(Misfit::Transport) => Self::Transport(match own.transport.as_deref() {
                 Some("udp") => Some("quic"),
@@ -98,6 +101,9 @@ impl Mismatch {
             Self::Certificate => {
                 "give both valid certificates of one CA, for the same --cluster, and renew what has expired; gms certs status compares them"
             }
+            Self::User => {
+                "run both as one user, or give all members the same --key file, or certificates over QUIC"
+            }
             Self::Transport(Some(theirs)) if own.is_alone => {
                 return format!("if the others do too, restart this member with --transport {theirs}");
             }
@@ -139,6 +145,7 @@ impl Display for Mismatch {
         match self {
             Self::Key => Misfit::Key.fmt(f),
             Self::Certificate => Misfit::Certificate.fmt(f),
+            Self::User => Misfit::User.fmt(f),
             Self::Transport(Some(theirs)) => write!(f, "uses {}", theirs.to_uppercase()),
             Self::Transport(None) => Misfit::Transport.fmt(f),
             Self::IpVersion => Misfit::Family.fmt(f),

@@ -108,7 +108,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         findings.extend(refused.map(|failure| Finding::failure("settings", failure)));
         skipped = take_private_files(&mut readable, &mut None);
     }
-    findings.extend(operators::group(&args.outside).err().map(|it| Finding::failure("settings", it)));
+    findings.extend(operators::accounts(&args.outside).err().map(|it| Finding::failure("settings", it)));
     let (mut has_jobs, mut outdated_join) = (false, seeds::outdated_join(&readable));
     let looked = settings::validate(args).and_then(|()| {
         // On one thread, the transport can't send a part of a burst before all of it is queued.

@@ -1,6 +1,6 @@
 //! `gms doctor`: reports who can run, pause or move the cluster's jobs.
 //!
-//! Every member accepts commands for all jobs, so one member without `--operators` leaves them all open.
+//! Every member accepts commands for all jobs, so one member with `--operators everyone` leaves them all open.
 
 use gms_core::member::Access;
 use gms_core::view::View;
@@ -10,7 +10,7 @@ use crate::args::RunArgs;
 use crate::daemon::operators;
 
 const ABOUT: &str = "operators";
-const NEXT: &str = "set --operators GROUP there; the package has GMS_OPERATORS=gms-admin in /etc/default/gms";
+const NEXT: &str = "upgrade it to this release, and remove --operators everyone or name a group instead";
 
 /// Each member's name, and who can command it. Embedded members don't say, and have `None`.
 pub(super) type Members = Vec<(String, Option<Access>)>;
@@ -46,7 +46,7 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
         members.push((me, Some(operators::access(&args.outside))));
     }
     members.sort_by(|one, other| one.0.cmp(&other.0));
-    // Where nobody has set operators, the cluster may be meant to be open.
+    // Where all members are open, that is on purpose.
     let has_operators = members.iter().any(|(_, access)| *access == Some(Access::Operators));
     let grade = if has_operators { Grade::Warning } else { Grade::Note };
     let (command_all, command) = if args.member.members_only {
@@ -55,17 +55,12 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
         ("command all jobs", "command jobs")
     };
     let kinds = [
-        (Some(Access::Everyone), format!("every local user can {command_all} on"), NEXT),
-        (Some(Access::Clients), format!("every client that may take a role can also {command_all} on"), NEXT),
-        (
-            None,
-            format!("every local user may be able to {command_all} on these embedded members:"),
-            "give their HTTP interface a secret",
-        ),
+        (Access::Everyone, format!("every local user can {command_all} on")),
+        (Access::Clients, format!("every client that may take a role can also {command_all} on")),
     ];
-    let finding = |(kind, what, next): (Option<Access>, String, &str)| {
-        let names: Vec<_> = members.iter().filter(|it| it.1 == kind).map(|it| it.0.as_str()).collect();
-        (!names.is_empty()).then(|| Finding::new(grade, ABOUT, format!("{what} {}", names.join(", ")), next))
+    let finding = |(kind, what): (Access, String)| {
+        let names: Vec<_> = members.iter().filter(|it| it.1 == Some(kind)).map(|it| it.0.as_str()).collect();
+        (!names.is_empty()).then(|| Finding::new(grade, ABOUT, format!("{what} {}", names.join(", ")), NEXT))
     };
     let mut findings: Vec<_> = kinds.into_iter().filter_map(finding).collect();
     if findings.is_empty() && has_operators {
