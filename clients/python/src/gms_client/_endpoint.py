@@ -13,6 +13,7 @@ from http.client import HTTPException
 from typing import Any, Optional
 from urllib.parse import SplitResult, urlsplit
 
+from ._account import Account
 from ._errors import Refused, Unavailable
 from ._http import Connection
 from ._system import NO_SIGPIPE, discarding_sigpipe, now, process
@@ -64,6 +65,7 @@ class Endpoint:
         # By process, because a forked child would read its parent's answers.
         self._idle: defaultdict[object, list[tuple[float, Connection]]] = defaultdict(list)
         self._member_timeout = 0.0
+        self._account = Account(address)
 
     def member_timeout(self) -> float:
         if not self._member_timeout:
@@ -98,6 +100,11 @@ class Endpoint:
         if self.socket_path:
             return Connection(self._connect_unix(timeout))
         sock = socket.create_connection((ip or self._url.hostname, self._url.port or 0), timeout)
+        try:
+            self._account.check(sock)
+        except OSError:
+            sock.close()
+            raise
         # Unlike the address itself, this text includes the scope of a link-local address.
         ip = socket.getnameinfo(sock.getpeername(), socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0]
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
