@@ -26,6 +26,7 @@ type endpoint struct {
 	transport                   *http.Transport
 	host                        string        // As the user gave it.
 	avoidUntil, memberTimeoutMs *atomic.Int64 // Pinned copies share these.
+	account                     *account
 }
 
 func newEndpoint(address string, config Config) (*endpoint, error) {
@@ -42,6 +43,7 @@ func newEndpoint(address string, config Config) (*endpoint, error) {
 	}
 	u, _ := url.Parse(e.base)
 	e.host, e.avoidUntil, e.memberTimeoutMs = u.Host, new(atomic.Int64), new(atomic.Int64)
+	e.account = new(account)
 	secure := &tls.Config{}
 	if config.TLS != nil {
 		secure = config.TLS.Clone()
@@ -77,9 +79,16 @@ func (e *endpoint) dial(ctx context.Context, network, address string) (net.Conn,
 	dialer := net.Dialer{Timeout: e.config.Timeout}
 	conn, err := dialer.DialContext(ctx, network, address)
 	if err != nil && e.socket == "" && address != e.host {
-		return dialer.DialContext(ctx, network, e.host)
+		conn, err = dialer.DialContext(ctx, network, e.host)
 	}
-	return conn, err
+	if err != nil {
+		return nil, err
+	}
+	if err := e.account.check(conn, e); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // pinned returns a copy that sends to one IP address, even if the name moves or DNS fails.

@@ -5,6 +5,7 @@ package gms
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
 	"time"
 )
@@ -32,6 +33,9 @@ func now() time.Duration {
 
 // proof returns no id, because proof of death needs Linux.
 func (e *endpoint) proof(context.Context, string) (string, error) { return "", nil }
+
+// listenerUID finds no owner, because the lookup needs Linux.
+func listenerUID(*net.TCPAddr) (uid uint32, isFound bool) { return 0, false }
 
 type killTimer struct{}
 
