@@ -48,7 +48,7 @@ final class Connection implements AutoCloseable {
     }
 
     /** Connects to the socket, or else to the pinned address, or else to the URL's host. */
-    void connect(String socket, InetSocketAddress pinned, URI url, SSLContext tls) throws IOException {
+    void connect(String socket, InetSocketAddress pinned, URI url, SSLContext tls, Account account) throws IOException {
         if (socket != null) {
             channel.connect(UnixDomainSocketAddress.of(socket));
             in = new BufferedInputStream(Channels.newInputStream(channel));
@@ -61,6 +61,8 @@ final class Connection implements AutoCloseable {
         }
         channel.setOption(StandardSocketOptions.TCP_NODELAY, true).connect(peer);
         var stream = channel.socket();
+        // This differs from `peer` if that is a wildcard.
+        account.check(stream.getLocalAddress(), (InetSocketAddress) channel.getRemoteAddress());
         if (tls != null) {
             var secure = (SSLSocket) tls.getSocketFactory().createSocket(stream, url.getHost(), url.getPort(), true);
             SSLParameters parameters = secure.getSSLParameters();

@@ -40,6 +40,7 @@ final class Endpoint {
     private final URI url;
     private final SSLContext tls;
     private final String headers;
+    private final Account account;
     private final Deque<Connection> idle = new ConcurrentLinkedDeque<>();
     private final AtomicBoolean sweepIsDue = new AtomicBoolean();
     private final Map<Optional<InetSocketAddress>, Session> sessions = new ConcurrentHashMap<>();
@@ -48,6 +49,7 @@ final class Endpoint {
     Endpoint(String address, String secret, SSLContext tls, long timeout) {
         this.address = address;
         this.timeout = timeout;
+        account = new Account(address);
         this.tls = address.startsWith("https:") ? tls : null;
         socket = address.matches("unix:.+") ? address.substring("unix:".length()) : null;
         url = socket != null ? URI.create("http://localhost") : url(address);
@@ -126,7 +128,7 @@ final class Endpoint {
         Connection connection = new Connection(socket != null);
         try {
             return connection.within(limit, () -> {
-                connection.connect(socket, pinned, url, tls);
+                connection.connect(socket, pinned, url, tls, account);
                 return connection;
             });
         } catch (SocketException e) {
