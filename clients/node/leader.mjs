@@ -5,11 +5,11 @@
 //
 // The rules are those of docs/reference/clients.md.
 
-import { existsSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
+import { closeSync, existsSync, openSync, readFileSync, readlinkSync, readSync, realpathSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { connect } from "node:net";
-import { uptime } from "node:os";
+import { endianness, uptime } from "node:os";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -42,6 +42,105 @@ function warnOnce(message) {
   said.add(message);
 }
 
+// A client keeps to the account that first answered at an address.
+//
+// While a member is down, any user of its host may listen on its port. That user would get the secret, and
+// could hand out false turns. So before a new connection to this host carries anything, the client looks up
+// the listener's owner in /proc/net. The first owner is remembered, and only root may replace it.
+//
+// Another host or a NAT rule shows no owner, and is not checked. But a program can hide by closing its listener
+// after it has accepted. So a loopback address that had an owner must still have one.
+const accounts = new Map();
+
+/** Returns an agent that checks each new TCP connection. */
+function newAgent(at, protocol) {
+  const agent = new protocol.Agent({ keepAlive: true, timeout: IDLE_MAX });
+  if (socketOf(at)) return agent;
+  const create = agent.createConnection.bind(agent);
+  agent.createConnection = (...options) => {
+    const socket = create(...options);
+    // The request and the TLS handshake wait for the same event, so this must come first.
+    return socket.prependOnceListener("connect", () => {
+      const objection = checkAccount(at, socket);
+      if (objection) socket.destroy(new Error(objection));
+    });
+  };
+  return agent;
+}
+
+/** Returns why nothing may be sent on this new connection, if so. */
+function checkAccount(at, { localAddress, remoteAddress, remotePort }) {
+  if (!remoteAddress) return "the connection was closed";
+  const ip = remoteAddress.replace(/^::ffff:(?=.*\.)|%.*/, "");
+  const isLoopback = ip.startsWith("127.") || ip === "::1";
+  if (!isLoopback && remoteAddress !== localAddress) return;
+  const uid = listenerUid(ip, remotePort);
+  const first = accounts.get(at);
+  if (uid === undefined) {
+    if (isLoopback && first !== undefined) return "the program that took the connection no longer listens";
+  } else if (first === undefined || uid === first || uid === 0) {
+    accounts.set(at, uid);
+  } else {
+    const objection =
+      `the user with uid ${uid} listens there now, and not the one with uid ${first} that answered first: ` +
+      "stop that program, or restart this one";
+    // Renewals and releases report no errors.
+    warnOnce(`${at}: ${objection}`);
+    return objection;
+  }
+}
+
+function listenerUid(ip, port) {
+  const find = (table, ...ips) => findListener(`/proc/net/${table}`, ips.map((each) => kernelAddress(each, port)));
+  if (ip.includes(":")) return find("tcp6", ip, "::");
+  // Two accounts can't listen on overlapping addresses, so a match in the first table settles it.
+  return find("tcp", ip, "0.0.0.0") ?? find("tcp6", `::ffff:${ip}`, "::ffff:0.0.0.0", "::");
+}
+
+/** Spells an address as /proc/net does: in words of 32 bits, each in the host's byte order. */
+function kernelAddress(ip, port) {
+  const groupToHex = (group) =>
+    group.includes(".") ? Buffer.from(group.split(".")).toString("hex") : group.padStart(4, "0");
+  const [head, tail] = ip.split("::").map((part) => part.split(":").map(groupToHex).join(""));
+  const bytes = Buffer.from(tail === undefined ? head : head + tail.padStart(32 - head.length, "0"), "hex");
+  if (endianness() === "LE") bytes.swap32();
+  return `${bytes.toString("hex")}:${port.toString(16).padStart(4, "0")}`.toUpperCase();
+}
+
+/** Returns the owner of the first of these addresses that has a listener. */
+function findListener(table, wanted) {
+  const LISTENING = "0A";
+  const owners = [];
+  try {
+    for (const row of rowsOf(table)) {
+      const [number, address, , state, , , , uid] = row.trim().split(/ +/, 8);
+      if (number === "sl") continue; // The heading.
+      if (state !== LISTENING) break; // Listeners come first.
+      if (wanted.includes(address)) owners[wanted.indexOf(address)] = Number(uid);
+      if (address === wanted[0]) break;
+    }
+  } catch {
+    return undefined;
+  }
+  return owners.find((uid) => uid !== undefined);
+}
+
+/** Reads less than a row at a time. The kernel finds rows on demand, and all together take milliseconds. */
+function* rowsOf(table) {
+  const piece = Buffer.allocUnsafe(128);
+  const file = openSync(table);
+  try {
+    let unread = "";
+    for (let size; (size = readSync(file, piece)); ) {
+      const rows = (unread + piece.toString("latin1", 0, size)).split("\n");
+      unread = rows.pop();
+      yield* rows;
+    }
+  } finally {
+    closeSync(file);
+  }
+}
+
 /** Returns the body of a success. Throws any other answer, with its `status` and `code`. */
 function parse(status, content) {
   const answer = content.startsWith("{") ? JSON.parse(content) : undefined;
@@ -60,7 +159,7 @@ async function request(member, path, body, timeout, signal) {
   const options = { method: body ? "POST" : "GET", socketPath, headers, ca, signal };
   if (member.ip) options.hostname = member.ip;
   const protocol = url.protocol === "https:" ? https : http;
-  if (!agents.has(member.at)) agents.set(member.at, new protocol.Agent({ keepAlive: true, timeout: IDLE_MAX }));
+  if (!agents.has(member.at)) agents.set(member.at, newAgent(member.at, protocol));
   const agent = agents.get(member.at);
   const sent = protocol.request(url, { ...options, agent });
   const timer = setTimeout(() => {
