@@ -142,7 +142,7 @@ python_step() {
 # clients_step NAME [WORD]: a step that runs scripts/clients.sh. As root, it must skip no language and no tool.
 clients_step() {
     local required=gunicorn
-    ! is_root || required+=,node,go,java,openssl,haproxy,namespaces,pidfd
+    ! is_root || required+=,node,go,java,openssl,haproxy,namespaces,pidfd,accounts
     python_step 20m "$1" env GMS_TEST_REQUIRE=$required scripts/clients.sh "$(python_tools clients)" "$gms" "${@:2}"
 }
 

@@ -6,7 +6,7 @@
 # With WORD, it runs only the conformance cases with that in their names, and leaves out Python's own tests.
 # GMS_RELEASED is the program of the last release.
 # GMS_TEST_REQUIRE lists what must not be skipped, separated by commas:
-# go, java, node, released, openssl, pidfd, gunicorn, haproxy and namespaces.
+# go, java, node, released, openssl, pidfd, gunicorn, haproxy, namespaces and accounts.
 
 set -euo pipefail
 [[ $# == [23] ]] || { echo "usage: scripts/clients.sh TOOLS GMS [WORD]" >&2; exit 2; }
