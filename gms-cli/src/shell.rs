@@ -77,19 +77,28 @@ pub(crate) fn leaves_work(masked: &str) -> bool {
     signs.contains('&') && !commands(masked).any(|words| words[0] == "wait")
 }
 
-/// Whether `text` is part of the value in a `NAME=VALUE`, also in the script of `sh -c`.
-pub(crate) fn is_in_value(command: &str, text: &str) -> bool {
-    let mut start = 0;
-    masked(command).split([' ', '\t', ';', '&', '|']).any(|masked| {
-        let word = &command[start..start + masked.len()];
-        start += masked.len() + 1;
-        // A script can't hold its own quote, which bounds the depth.
-        let script = ['"', '\''].into_iter().find_map(|quote| word.strip_prefix(quote)?.split(quote).next());
-        match masked.find('=') {
-            Some(sign) => word[sign..].contains(text),
-            None => script.is_some_and(|script| is_in_value(script, text)),
-        }
-    })
+/// Whether the byte at `offset` is in the value of a `NAME=VALUE`, also in the script of `sh -c`.
+pub(crate) fn is_in_value(command: &str, offset: usize) -> bool {
+    const SEPARATORS: [char; 5] = [' ', '\t', ';', '&', '|'];
+    let masked = masked(command);
+    // `masked` ends before a comment.
+    let Some((before, after)) = masked.split_at_checked(offset) else { return false };
+    let start = before.rfind(SEPARATORS).map_or(0, |at| at + 1);
+    let end = offset + after.find(SEPARATORS).unwrap_or(after.len());
+    if before[start..].contains('=') {
+        return true;
+    }
+    let word = &command[start..end];
+    let Some(quote) = word.chars().next().filter(|c| ['"', '\''].contains(c)) else { return false };
+    // A script can't hold its own quote, which bounds the depth.
+    let quoted = word[1..].split(quote).next().unwrap_or_default();
+    let Some(offset) = offset.checked_sub(start + 1) else { return false };
+    // After an option such as `-c` it is a script. Otherwise it may be one assignment, as in `env 'A=b c'`.
+    let previous = before[..start].split_whitespace().rfind(|word| *word != "--").unwrap_or_default();
+    let is_script = previous.starts_with('-') && (previous.ends_with(['c', 'S']) || previous == "--command");
+    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let is_assignment = quoted.split_once('=').is_some_and(|(name, _)| is_name(name));
+    (is_assignment && !is_script) || is_in_value(quoted, offset)
 }
 
 /// Whether `word` is in the space-separated list `words`.

@@ -17,8 +17,28 @@ const WRAPPERS: &str = "sh bash dash env exec nice ionice nohup timeout time flo
                         python php perl ruby node bundle";
 /// The *stem* is the part of a name that comes from the program.
 const STEM_BYTES_MAX: usize = 32;
+/// The stem if no program is found.
+const NO_STEM: &str = "job";
 /// With a stem, a checksum and a count, a name then has at most 64 bytes.
 const FILE_BYTES_MAX: usize = 19;
+
+/// Removes each unnamed entry whose name would show a part of a value, and returns an error for it.
+///
+/// [`stem`] ignores quotes, so it takes `horse` in `PASSWORD='7&horse' psql` for the program. Every user can
+/// read a name. Another name is no cure, because hosts with an older release would run the job too.
+pub(super) fn remove_revealing(entries: &mut Vec<Entry>) -> Vec<Remark> {
+    let mistake = "the job's name would show a part of a value in its command, which may be a password: \
+                   name it with # gms: name=NAME";
+    let revealing = entries.extract_if(.., |entry| !entry.is_named && reveals_value(&entry.command));
+    revealing.map(|entry| Remark::new(entry.line, mistake)).collect()
+}
+
+fn reveals_value(command: &str) -> bool {
+    let Some(source) = stem_source(command) else { return false };
+    let offset = source.as_ptr().addr() - command.as_ptr().addr();
+    let stem = stem(command);
+    stem != NO_STEM && stem != program(command) && shell::is_in_value(command, offset)
+}
 
 /// Names the entries that no comment has named.
 pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut Vec<Remark>) {
@@ -28,19 +48,13 @@ pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut V
     let mut counts = BTreeMap::new();
     for entry in unnamed {
         let whole = [entry.user.as_deref().unwrap_or(""), &entry.command, &entry.input].join("\n");
-        let program = program(&entry.command);
         // The checksum is the top 24 bits of the hash, as six hex digits.
         let name = if let Some(file) = file {
+            let program = program(&entry.command);
             let start = &file[..file.floor_char_boundary(FILE_BYTES_MAX)];
             format!("{start}.{program}-{:06x}", key_hash(format!("{file}\n{whole}")) >> 8)
         } else {
-            let stem = stem(&entry.command);
-            if stem != program && shell::is_in_value(&entry.command, &stem) {
-                let doubt = "the job's name shows a part of a value in its command, also in status and metrics: \
-                             name it with # gms: name=NAME";
-                doubts.push(Remark::new(entry.line, doubt));
-            }
-            format!("{stem}-{:06x}", key_hash(whole) >> 8)
+            format!("{}-{:06x}", stem(&entry.command), key_hash(whole) >> 8)
         };
         let count = *counts.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
         // Warn once, at the first repetition.
@@ -88,15 +102,19 @@ fn program(command: &str) -> String {
 
 /// Guesses the program of a job in a single file.
 fn stem(command: &str) -> String {
-    let program = command.split([';', '&', '|']).find_map(|part| {
+    shorten(stem_source(command), command)
+}
+
+/// The part of the command that [`stem`] takes for the program.
+fn stem_source(command: &str) -> Option<&str> {
+    command.split([';', '&', '|']).find_map(|part| {
         let words = part.split_whitespace().map(|word| word.trim_matches(['(', ')', '{', '}', '"', '\'']));
         let mut files = words
             .filter(|word| !word.contains('=') && !word.ends_with(".lock"))
             .filter_map(|word| word.rsplit('/').next())
             .filter(|file| file.starts_with(|c: char| c.is_ascii_alphabetic() || "[._".contains(c)));
         files.find(|file| !is_wrapper(file)).filter(|file| !is_among(PREPARATIONS, file))
-    });
-    shorten(program, command)
+    })
 }
 
 /// Whether the program only starts another one. Ignores a version at the end, as in `python3.12`.
@@ -112,5 +130,5 @@ fn shorten(program: Option<&str>, command: &str) -> String {
     let letters =
         program.unwrap_or("").chars().take_while(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
     let stem: String = letters.take(STEM_BYTES_MAX).collect();
-    if stem.is_empty() { "job".into() } else { stem }
+    if stem.is_empty() { NO_STEM.into() } else { stem }
 }

@@ -21,6 +21,38 @@ fn names(text: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_name_shows_no_part_of_a_value() {
+    for command in [
+        "PGPASSWORD='7&horse' psql",
+        r"PGPASSWORD=7\&horse psql",
+        r#"cd /srv && A="7 horse" psql"#,
+        "env 'PGPASSWORD=7 horse' psql",
+        r#"export "PGPASSWORD=7;horse"; psql"#,
+        r#"sh -c "A='7 horse' psql""#,
+        "A=$(echo horse) psql",
+    ] {
+        let crontab = read(&format!("@daily {command}\n# gms: name=db\n@daily {command}"), false);
+        let names: Vec<_> = crontab.entries.iter().map(|entry| entry.name.as_str()).collect();
+        assert_eq!(names, ["db"], "{command}");
+        assert!(crontab.mistakes[0].text.contains("name=NAME"), "{command}");
+    }
+}
+
+#[test]
+fn other_values_keep_their_derived_names() {
+    for command in [
+        "PGPASSWORD=horse backup",
+        "PGPASSWORD='7&8' backup",
+        "sh -c 'DIR=/srv/backup backup'",
+        "bash -lc 'A=b; cd /srv && backup'",
+        "DIR=/srv/backup '/opt/backup'",
+        "backup --password='7&horse'",
+    ] {
+        assert!(names(&format!("@daily {command}"))[0].starts_with("backup-"), "{command}");
+    }
+}
+
+#[test]
 fn times_have_the_forms_of_real_crontabs() {
     for (line, expected) in [
         ("  05\t03 * *  *\tx", "05 03 * * * UTC"),

@@ -139,8 +139,6 @@ fn check_warns_of_what_was_not_meant() {
         ("HOME=/no/such/folder\n@daily true", "starts in /"),
         ("TZ=Europe/Berlim", "no time zone"),
         ("MAIL_TO=ops", "own variables"),
-        ("@daily PGPASSWORD='x9&MadeUpOne' true", "part of a value"),
-        ("@daily sh -c \"A='x MadeUp' true\"", "part of a value"),
     ] {
         check(lines, warning);
     }
