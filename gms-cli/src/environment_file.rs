@@ -4,6 +4,8 @@
 
 use std::process::Command;
 
+use crate::service_variables::withhold;
+
 /// The only spaces that systemd knows.
 const SPACES: [char; 4] = [' ', '\t', '\n', '\r'];
 const LINE_ENDS: [char; 2] = ['\n', '\r'];
@@ -67,7 +69,7 @@ fn checked(name: &str, value: Option<String>) -> Result<String, &'static str> {
 
 /// Before version 254, a backslash at the end of a comment made the next line a comment too (systemd's NEWS).
 fn is_before_254() -> bool {
-    let Ok(output) = Command::new("systemctl").arg("--version").output() else { return true };
+    let Ok(output) = withhold(&mut Command::new("systemctl")).arg("--version").output() else { return true };
     let version = String::from_utf8_lossy(&output.stdout).split_whitespace().nth(1).map(str::parse::<u32>);
     !matches!(version, Some(Ok(254..)))
 }

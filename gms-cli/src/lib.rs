@@ -22,6 +22,7 @@ mod printable;
 mod remote;
 mod render;
 mod schedule;
+mod service_variables;
 mod shell;
 mod signals;
 mod tools;
@@ -54,13 +55,25 @@ pub fn main() -> ExitCode {
         let sentence = format!("{what} needs Linux: run it in a Linux container or virtual machine");
         return output::failure(&exit::Failure::usage(sentence));
     }
+    // Only a program that the caller names needs the caller's open files, such as that of `<(…)`.
+    if !matches!(cli.command, Command::Lead(_) | Command::Lock(_) | Command::Guard(_)) {
+        // It works wherever `/proc` does, and no job of another user can start without that.
+        let _ = platform::close_all_on_exec();
+    }
     signals::exit_at_signals(&cli.command);
     if cli.has_default_timeout
         && let Err(failure) = commands::timeout::scale_default(&mut cli.command)
     {
         return output::failure(&args::environment::blame(failure));
     }
-    let result = match cli.command {
+    match dispatch(cli) {
+        Ok(code) => code.into(),
+        Err(failure) => output::failure(&args::environment::blame(failure)),
+    }
+}
+
+fn dispatch(cli: Cli) -> Result<exit::Code, exit::Failure> {
+    match cli.command {
         Command::Demo(args) => demo::command(&args),
         Command::Run(args) => run::command(*args),
         Command::Doctor(args) => run::doctor(&args.run),
@@ -100,10 +113,6 @@ pub fn main() -> ExitCode {
         Command::Config(args) => commands::config::command(&args),
         Command::Completions(args) => commands::manual::completions(args.shell),
         Command::Man(args) => commands::manual::man(&args.folder),
-    };
-    match result {
-        Ok(code) => code.into(),
-        Err(failure) => output::failure(&args::environment::blame(failure)),
     }
 }
 

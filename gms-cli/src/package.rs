@@ -13,6 +13,7 @@ use std::{env, fs};
 use crate::environment_file::assignments;
 use crate::exit::Failure;
 use crate::output;
+use crate::service_variables::withhold;
 
 /// Where its member listens.
 pub(crate) const SOCKET: &str = "/run/gms/gms.sock";
@@ -126,7 +127,8 @@ fn is_reloading() -> bool {
 /// Returns the unit's properties, with its drop-ins applied and its specifiers expanded.
 fn ask_systemd() -> Option<String> {
     let wanted = "LoadState,NeedDaemonReload,FragmentPath,DropInPaths,Environment,EnvironmentFiles,UnsetEnvironment,ExecStart";
-    let output = Command::new("systemctl").args(["show", UNIT, "--property", wanted]).output().ok()?;
+    let output =
+        withhold(&mut Command::new("systemctl")).args(["show", UNIT, "--property", wanted]).output().ok()?;
     let properties = String::from_utf8_lossy(&output.stdout).into_owned();
     // In a chroot, systemctl succeeds without an answer.
     properties.lines().any(|line| line == "LoadState=loaded").then_some(properties)

@@ -45,6 +45,8 @@
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod closer;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
+mod descriptors;
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod fatal;
 // Only for the guardians of `gms lead`.
 #[cfg(all(target_os = "linux", not(gms_portable)))]
@@ -72,6 +74,10 @@ use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+// Only for the children of `gms`.
+#[cfg(all(target_os = "linux", not(gms_portable)))]
+#[doc(hidden)]
+pub use descriptors::close_all_on_exec;
 // Only for the socket of `gms run`.
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]

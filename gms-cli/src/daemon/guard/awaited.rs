@@ -11,6 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockW
 use rustix::process::Pid;
 use tokio::process::{Child, Command};
 
+use crate::service_variables::withhold;
+
 static LIST: RwLock<List> = RwLock::new(List { children: Vec::new(), groups: Vec::new(), is_complete: true });
 
 /// The listed children once more. Unlike the list, this can be read while another thread starts a child.
@@ -50,6 +52,7 @@ pub(crate) struct Awaited(pub(crate) Pid);
 
 impl Awaited {
     pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
+        withhold(command.as_std_mut());
         let mut list = list_mut();
         let child = command.spawn()?;
         let pid =
@@ -61,6 +64,7 @@ impl Awaited {
 
     /// Runs a tool to its end, and returns its stdout. Use it wherever a hook may have run before.
     pub(crate) fn output(command: &mut std::process::Command) -> io::Result<Output> {
+        withhold(command);
         let mut list = list_mut();
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let awaited = Self(Pid::from_child(&child));

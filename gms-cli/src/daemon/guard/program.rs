@@ -22,7 +22,7 @@ pub(crate) struct Program {
     /// The executable and its arguments.
     pub(crate) words: Vec<OsString>,
     /// The variables that it does not inherit.
-    pub(crate) withheld: &'static [&'static str],
+    pub(crate) withheld: Vec<&'static str>,
     pub(crate) run_timeout: Option<Duration>,
     /// How long it may take to end after SIGTERM.
     pub(crate) stop_timeout: Duration,

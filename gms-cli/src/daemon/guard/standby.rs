@@ -76,7 +76,7 @@ impl Guardians {
         };
         let mut command =
             guardian::next_in_line(&job.words, &[far_gate.as_fd(), inner, outer], &exit_notice, &held)?;
-        for variable in job.withheld {
+        for variable in &job.withheld {
             command.env_remove(variable);
         }
         let realtime = job.realtime.then_some((guardian::REALTIME, "1"));

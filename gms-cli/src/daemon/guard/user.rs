@@ -31,7 +31,8 @@ impl Identity {
         crate::platform::become_user(self.uid, self.gid, &self.groups)
     }
 
-    /// Runs `program` as this user. Arguments and variables that the caller adds reach it too.
+    /// Runs `program` as this user, in a session of its own. Arguments and variables that the caller adds
+    /// reach it too. Give it no process group, because a group's leader can't start a session.
     pub(crate) fn command(&self, program: &OsStr, variables: &BTreeMap<String, String>) -> Command {
         let mut command = Command::new("/proc/self/exe");
         command.arg0(HOOK).arg(serde_json::to_string(self).expect("it has only numbers")).arg(program);
@@ -50,7 +51,10 @@ pub(crate) fn become_hook() -> Option<Failure> {
     let held = held.iter().map(|(name, value)| (&name[HELD_BACK.len()..], value));
     let mut hook = Command::new(&program);
     hook.args(words).env_clear().envs(held).envs(added);
-    let Err(error) = identity.assume().and_then(|()| Err::<Infallible, _>(hook.exec()));
+    // Another user must not reach the terminal of `gms`, where root's shell may read.
+    let detached = rustix::process::setsid().map_err(io::Error::from);
+    let assumed = detached.and_then(|_| identity.assume());
+    let Err(error) = assumed.and_then(|()| Err::<Infallible, _>(hook.exec()));
     Some(Failure::fault(format!("{} can't be run as the job's user: {error}", program.display())))
 }
 

@@ -131,7 +131,7 @@ impl Job {
         Ok(Self::of_program(Program {
             role: role.into(),
             words: program.into(),
-            withheld: &[],
+            withheld: Vec::new(),
             run_timeout: None,
             stop_timeout,
             linger: Duration::ZERO,
@@ -182,7 +182,8 @@ impl Job {
             (args.publish.clone(), args.priority, args.preempt_after);
         job.health = health.health_cmd.clone().map(|command| (command, health.clone()));
         (job.spec.exits, job.spec.has_health_check) = (args.exit, job.health.is_some());
-        (job.program.withheld, job.program.run_timeout) = (JOB_VARIABLES, when.run_timeout);
+        job.program.withheld = [JOB_VARIABLES, crate::service_variables::ALL].concat();
+        job.program.run_timeout = when.run_timeout;
         job.program.realtime = args.run.wants_realtime();
         if let Some(expression) = when.schedule.clone() {
             let schedule = Arc::new(Schedule { expression, zone: when.time_zone.clone() });

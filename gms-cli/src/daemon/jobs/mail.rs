@@ -127,7 +127,7 @@ impl Mail {
         let mut sendmail = self.task.hook(&if is_bare { path.clone() } else { std::path::absolute(path)? });
         // `-t` takes the recipients from the headers. With `-i`, a line with one dot does not end the mail.
         sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
-        sendmail.env("GMS_EVENT", "mail").process_group(0);
+        sendmail.env("GMS_EVENT", "mail");
         sendmail.stdin(in_memory(&self.text)?).stdout(Stdio::null());
         let hook = Hook { timeout: SEND_TIMEOUT, input: None, leftovers: Leftovers::Keep };
         hook.run(&mut sendmail)

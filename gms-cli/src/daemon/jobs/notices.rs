@@ -70,10 +70,10 @@ pub(super) async fn deliver(
     } else {
         let mut shell = Command::new("/bin/sh");
         // Restore the variables that the dynamic loader hid from `gms`.
-        shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]);
+        shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]).process_group(0);
         shell
     };
-    command.envs(variables).env_remove("GMS_ROLE").process_group(0).stdin(Stdio::piped());
+    command.envs(variables).env_remove("GMS_ROLE").stdin(Stdio::piped());
     let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), leftovers: Leftovers::Keep };
     hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))
 }

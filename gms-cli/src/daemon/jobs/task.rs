@@ -3,6 +3,7 @@
 //! A [`Roster`] has a [`Source`] for each path of `gms cron`, which has files, which have a [`Task`] per job.
 
 use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use crate::args::CronArgs;
 use crate::crontab::{Entry, Remark};
 use crate::daemon::guard::{Identity, Launch};
+use crate::service_variables;
 
 /// One job of a crontab: its parsed line, and what this host needs to run it.
 #[derive(Debug)]
@@ -99,7 +101,8 @@ impl Task {
         if self.keeps_environment {
             let own = std::env::vars_os()
                 .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-            all.extend(own.filter(|(name, _)| !name.starts_with("GMS_")));
+            let is_for_gms = |name: &str| name.starts_with("GMS_") || service_variables::ALL.contains(&name);
+            all.extend(own.filter(|(name, _)| !is_for_gms(name)));
         }
         all.extend([("SHELL", "/bin/sh"), ("HOME", home), ("USER", name)].map(pair));
         all.extend(BTreeMap::clone(&self.entry.variables));
@@ -122,6 +125,7 @@ impl Task {
     }
 
     /// Prepares `sendmail` or the `on-failure` command, with the job's user, groups and variables.
+    /// It gets a process group of its own.
     pub(super) fn hook(&self, program: &Path) -> tokio::process::Command {
         let mut variables = self.variables();
         // With this variable, the hook could be killed as a leftover of the job's program.
@@ -133,7 +137,7 @@ impl Task {
             hook.stdout(Stdio::null()).stderr(Stdio::piped());
         } else {
             hook = Command::new(program);
-            hook.env_clear().envs(&variables);
+            hook.env_clear().envs(&variables).process_group(0);
         }
         // The home may hang, or be closed to the user. This thread renews all jobs' leases, so it must not
         // block.

@@ -47,11 +47,7 @@ impl Member {
         let name = member_name(n);
         let (trace, log) = (dir.join(format!("{name}.jsonl")), dir.join(format!("{name}.log")));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("GMS_") {
-                command.env_remove(variable);
-            }
-        }
+        withhold_settings(&mut command);
         let join: Vec<String> = seeds.iter().map(|port| local(*port)).collect();
         command
             .args([
@@ -171,4 +167,14 @@ pub(super) enum Message {
     },
     /// Ctrl-C.
     Interrupted,
+}
+
+/// A member of the demo takes no settings from the environment, and reports to no service manager.
+fn withhold_settings(command: &mut Command) {
+    crate::service_variables::withhold(command);
+    for (variable, _) in std::env::vars_os() {
+        if variable.to_string_lossy().starts_with("GMS_") {
+            command.env_remove(variable);
+        }
+    }
 }
