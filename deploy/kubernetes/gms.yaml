@@ -1,5 +1,5 @@
 # Three seeds with stable names. Create the cluster key and the password of the HTTP interface first:
-#   gms keygen > key && openssl rand -hex 16 > http-secret
+#   gms keygen --out key && (umask 077; openssl rand -hex 16 > http-secret)
 #   kubectl create secret generic gms --from-file=key --from-file=http-secret
 #   kubectl apply -f gms.yaml
 #

@@ -1,17 +1,32 @@
 //! Reads the files that flags name, such as keys and secrets, within size limits.
 
+use std::fs::Metadata;
 use std::io;
 use std::path::Path;
+use std::sync::OnceLock;
 
 pub(crate) use gms_http::daemon::sync;
-use gms_text::limits;
+use gms_text::{limits, permissions};
 use gms_udp::KeyRing;
 
 use crate::exit::Failure;
 
+/// The user for whom this process checks settings, if that is all it does.
+static CHECKED_USER: OnceLock<u32> = OnceLock::new();
+
 /// The text in a file or a pipe.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
     gms_text::read(file, limits::TEXT)
+}
+
+/// Refuses a file that says what to run, if another user may write it. The error is a clause.
+pub(crate) fn check_writers(file: &Path, about: &Metadata) -> Result<(), String> {
+    permissions::check_writers(file, about, CHECKED_USER.get().copied())
+}
+
+/// Lets this user's files pass [`check_writers`]. Call it only in a process that will run nothing.
+pub(crate) fn check_for(uid: u32) {
+    CHECKED_USER.get_or_init(|| uid);
 }
 
 /// Whether `file` lies directly in `dir`. Neither needs to exist.
@@ -39,6 +54,8 @@ pub(crate) fn read_secret(file: &Path) -> Result<String, Failure> {
             "--http-secret {file} holds no secret: write one word of printable ASCII into it"
         )));
     }
+    permissions::check_secret(file)
+        .map_err(|why| Failure::usage(format!("--http-secret {}: {why}", file.display())))?;
     Ok(secret.to_owned())
 }
 

@@ -48,6 +48,32 @@ pub(crate) fn is_socket_allowed() -> bool {
     IS_DEFAULT.load(Ordering::Relaxed)
 }
 
+/// The numbers of [`USER`].
+pub(crate) struct Ids {
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    pub(crate) groups: Vec<u32>,
+}
+
+/// Returns `None` if this host lacks that user.
+pub(crate) fn ids() -> Option<Ids> {
+    let ask = |flag| -> Option<Vec<u32>> {
+        let output = withhold(&mut Command::new("id")).args([flag, USER]).output().ok()?;
+        String::from_utf8_lossy(&output.stdout).split_whitespace().map(|id| id.parse().ok()).collect()
+    };
+    Some(Ids { uid: ask("-u")?.pop()?, gid: ask("-g")?.pop()?, groups: ask("-G")? })
+}
+
+/// Whether the service runs as [`USER`], with no other groups than that user's.
+pub(crate) fn has_shipped_user() -> bool {
+    let is_shipped = |line: &str| match line.split_once('=') {
+        Some(("User", user)) => user == USER,
+        Some(("Group" | "SupplementaryGroups" | "AmbientCapabilities", list)) => list.is_empty(),
+        _ => true,
+    };
+    ask_systemd().is_none_or(|properties| properties.lines().all(is_shipped))
+}
+
 /// A variable that the service gets.
 pub(crate) struct Variable {
     pub(crate) name: String,
@@ -126,7 +152,8 @@ fn is_reloading() -> bool {
 
 /// Returns the unit's properties, with its drop-ins applied and its specifiers expanded.
 fn ask_systemd() -> Option<String> {
-    let wanted = "LoadState,NeedDaemonReload,FragmentPath,DropInPaths,Environment,EnvironmentFiles,UnsetEnvironment,ExecStart";
+    let wanted = "LoadState,NeedDaemonReload,FragmentPath,DropInPaths,Environment,EnvironmentFiles,UnsetEnvironment,\
+                  ExecStart,User,Group,SupplementaryGroups,AmbientCapabilities";
     let output =
         withhold(&mut Command::new("systemctl")).args(["show", UNIT, "--property", wanted]).output().ok()?;
     let properties = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -171,6 +198,11 @@ fn variables_in(file: &Path) -> Result<Vec<Variable>, Failure> {
 
 fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let name = file.display();
+    // systemd reads it as root, so this counts even if this user can't.
+    if let Ok(about) = file.metadata() {
+        crate::files::check_writers(file, &about)
+            .map_err(|why| Failure::usage(format!("{name} can't be used: {why}")))?;
+    }
     match gms_text::open(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT)) {
         Err(error) if error.kind() == NotFound => Ok(Vec::new()),
         Err(error) if error.kind() == PermissionDenied => {

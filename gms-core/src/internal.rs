@@ -46,6 +46,8 @@ pub use crate::runtime::address::host_name::HostName;
 pub use crate::runtime::address::resolve::is_unanswered;
 #[cfg(feature = "runtime")]
 pub use crate::runtime::address::sources::TwoSources;
+#[cfg(feature = "runtime")]
+pub use crate::runtime::state_dir::check_permissions as check_state_dir;
 pub use crate::seeds::founders::Founders;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::malformed::cure_of_malformed;

@@ -43,7 +43,7 @@ mod quiet_log;
 mod request;
 mod seeds;
 mod shared;
-mod state_dir;
+pub(crate) mod state_dir;
 mod streams;
 #[cfg(test)]
 mod tests;

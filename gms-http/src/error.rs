@@ -16,6 +16,9 @@ pub enum Error {
     /// This file is unreadable or does not hold the certificate's key.
     #[error("{0} can't be used ({1}): name a readable PEM file with the certificate's private key")]
     Key(PathBuf, io::Error),
+    /// Every user of this host may read this private key. The text names its owner, and the step.
+    #[error("{0}: {1}")]
+    ExposedKey(PathBuf, String),
     /// This history file can't be read or written.
     #[error("{0} can't be used ({1}): name a file in a writable place")]
     History(PathBuf, io::Error),

@@ -171,7 +171,7 @@ impl Identity {
     /// Switches to the certificate in the files, or says why not.
     fn reload(&self) -> Result<(), String> {
         let explain = |error: Error| match error {
-            Error::Key(..) => format!("--http-key {error}"),
+            Error::Key(..) | Error::ExposedKey(..) => format!("--http-key {error}"),
             _ => format!("--http-cert {error}"),
         };
         let (chain, key) = read_both(&self.cert, &self.key).map_err(explain)?;
@@ -269,7 +269,9 @@ fn read_both(
     key: &Path,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), Error> {
     let chain = read(cert).map_err(|error| Error::Certificate(cert.to_owned(), error))?;
-    Ok((chain, read(key).map_err(|error| Error::Key(key.to_owned(), error))?.remove(0)))
+    let private = read(key).map_err(|error| Error::Key(key.to_owned(), error))?.remove(0);
+    gms_text::permissions::check_secret(key).map_err(|why| Error::ExposedKey(key.to_owned(), why))?;
+    Ok((chain, private))
 }
 
 /// Returns at least one item of a PEM file.
@@ -292,6 +294,7 @@ mod tests {
         let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         fs::write(cert, made.cert.pem()).unwrap();
         fs::write(key, made.signing_key.serialize_pem()).unwrap();
+        fs::set_permissions(key, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
         made.cert.der().clone()
     }
 

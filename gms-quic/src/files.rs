@@ -1,5 +1,4 @@
-//! Reads certificate and key files with a size limit, and checks the permissions of the private
-//! key.
+//! Reads certificate and key files with a size limit.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -7,10 +6,6 @@ use std::path::Path;
 use gms_text::limits;
 
 use crate::tls_error::TlsFault;
-
-/// The mode bits for group and others.
-#[cfg(unix)]
-const OTHERS: u32 = 0o077;
 
 /// Reads a PEM file. It must be a regular file, because a FIFO or device could block forever.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsFault> {
@@ -22,26 +17,6 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, TlsFault> {
             _ => TlsFault::unreadable(&error),
         }),
     }
-}
-
-/// Returns a warning if anyone but the owner has access to the private key.
-#[cfg(unix)]
-pub(crate) fn readable_by_others(key: &Path) -> Option<String> {
-    use std::os::unix::fs::PermissionsExt as _;
-    let mode = std::fs::metadata(key).ok()?.permissions().mode() & 0o777;
-    (mode & OTHERS != 0).then(|| {
-        let file = key.display();
-        format!(
-            "the private key {file} is open to others than its owner (mode {mode:03o}), and whoever has it is this member: \
-             chmod 600 {file}"
-        )
-    })
-}
-
-/// Returns `None`, because this system has no Unix file modes.
-#[cfg(not(unix))]
-pub(crate) fn readable_by_others(_key: &Path) -> Option<String> {
-    None
 }
 
 #[cfg(test)]
@@ -72,21 +47,5 @@ mod tests {
         std::fs::write(&plain, "x\n").unwrap();
         std::os::unix::fs::symlink(&plain, &link).unwrap();
         assert_eq!(read(&link), Ok(b"x\n".to_vec()));
-    }
-
-    #[cfg(unix)]
-    #[test]
-    fn a_key_that_others_can_read_is_told_of() {
-        use std::os::unix::fs::PermissionsExt as _;
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let said = |mode| {
-            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(mode)).unwrap();
-            readable_by_others(file.path())
-        };
-        assert_eq!(said(0o600), None);
-        for mode in [0o640, 0o604, 0o620] {
-            let said = said(mode).unwrap();
-            assert!(said.contains(&format!("mode {mode:03o}")) && said.contains("chmod 600"), "{said}");
-        }
     }
 }

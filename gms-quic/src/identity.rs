@@ -132,7 +132,7 @@ impl TlsFiles {
         let own = |fault: TlsFault| fault.of(TlsPart::Cert, &self.cert);
         let chain = certificates(TlsPart::Cert, &self.cert)?;
         let key = private_key(&self.key)?;
-        let mut notes = Vec::from_iter(files::readable_by_others(&self.key));
+        let mut notes = Vec::new();
         let mut in_use = describe(TlsPart::Cert, &self.cert, &chain)?;
         if in_use.first().is_some_and(|own| own.is_ca) {
             return Err(own(TlsFault::IsAuthority));
@@ -250,7 +250,9 @@ fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         Err(pem::Error::NoItemsFound | pem::Error::Base64Decode(_)) => Err(TlsFault::NoKey),
         Err(error) => Err(TlsFault::damaged(&error)),
     });
-    read.map_err(|fault| fault.of(TlsPart::Key, file))
+    let key = read.map_err(|fault| fault.of(TlsPart::Key, file))?;
+    gms_text::permissions::check_secret(file).map_err(|why| TlsFault::Exposed(why).of(TlsPart::Key, file))?;
+    Ok(key)
 }
 
 fn certificates(part: TlsPart, file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {

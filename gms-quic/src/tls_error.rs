@@ -56,6 +56,9 @@ pub enum TlsFault {
     /// The file can't be read.
     #[error("can't be read ({0}): name a PEM file that this process may read")]
     Unreadable(String),
+    /// Every user of this host may read the private key. The text names its owner, and the step.
+    #[error("{0}")]
+    Exposed(String),
     /// The file is a FIFO, a socket or a device.
     #[error("is no plain file: name a PEM file")]
     NotPlain,
@@ -164,7 +167,6 @@ impl TlsFault {
         Self::Unreadable(match error.kind() {
             io::ErrorKind::NotFound => "there is no such file".into(),
             io::ErrorKind::IsADirectory => "it is a folder".into(),
-            io::ErrorKind::PermissionDenied => "permission denied".into(),
             _ => error.to_string(),
         })
     }

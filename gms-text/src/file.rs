@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::encoding::{decode, utf16_order};
 use crate::limits;
+use crate::permissions::explain;
 
 /// How long a named pipe may lack its other end. A script starts both at about the same time.
 const PIPE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,7 +41,7 @@ pub fn open(path: &Path) -> io::Result<File> {
         Err(error) if error.kind() == ErrorKind::InvalidInput => {}
         result => return result,
     }
-    open_pipe(path, File::open, "it is a pipe that nobody writes to")
+    open_pipe(path, File::open, "it is a pipe that nobody writes to").map_err(|error| explain(path, error))
 }
 
 /// Creates or empties a file, or opens a pipe for writing.
@@ -49,11 +50,12 @@ pub fn open(path: &Path) -> io::Result<File> {
 ///
 /// Also fails for a named pipe that nobody opens for reading.
 pub fn create(path: &Path) -> io::Result<File> {
-    if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
+    let created = if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
         open_pipe(path, File::create, "it is a pipe that nobody reads")
     } else {
         File::create(path)
-    }
+    };
+    created.map_err(|error| explain(path, error))
 }
 
 fn open_pipe(path: &Path, open: fn(PathBuf) -> io::Result<File>, if_unused: &str) -> io::Result<File> {
@@ -70,8 +72,8 @@ fn open_pipe(path: &Path, open: fn(PathBuf) -> io::Result<File>, if_unused: &str
 ///
 /// Also fails with `IsADirectory`, or with `InvalidInput` for a pipe, a socket or a device.
 pub fn open_plain(path: &Path) -> io::Result<File> {
-    match fs::metadata(path)? {
-        it if it.is_file() => File::open(path),
+    match fs::metadata(path).map_err(|error| explain(path, error))? {
+        it if it.is_file() => File::open(path).map_err(|error| explain(path, error)),
         it if it.is_dir() => Err(io::Error::new(ErrorKind::IsADirectory, "it is a directory")),
         _ => Err(io::Error::new(ErrorKind::InvalidInput, "it is not a plain file")),
     }

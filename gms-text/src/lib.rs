@@ -3,7 +3,7 @@
 //!
 //! This crate serves the other GMS crates, and may change in any release.
 
-// The runtime and the program need this crate, and it has no dependencies, so the build stops early.
+// The runtime and the program need this crate, and it has no dependencies there, so the build stops early.
 #[cfg(windows)]
 compile_error!("GMS does not run on Windows: build it in WSL 2, which `wsl --install` sets up");
 
@@ -13,6 +13,7 @@ mod file;
 pub mod limits;
 mod lines;
 mod list;
+pub mod permissions;
 mod time;
 
 pub use encoding::{decode, pem, transcode};

@@ -21,7 +21,7 @@ HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 OPTIONS = ("JOINS", "REPLACEMENTS", "BESIDE", "KILLS", "COUNTS", "ONLY_PRINT")
 # The only variables that reach a scenario. Others could change the members' settings.
-PASSED_ON = ("GMS_PLANTED", "GMS_EMBEDDED", "GMS_RELEASED", *OPTIONS)
+PASSED_ON = ("GMS_PLANTED", "GMS_EMBEDDED", "GMS_RELEASED", "SUDO_UID", *OPTIONS)
 Scenario = TypeVar("Scenario")
 
 

@@ -6,6 +6,7 @@
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{OsStr, Resettable};
@@ -36,12 +37,24 @@ impl Settings {
     ///
     /// # Errors
     ///
-    /// The file can't be read, is no TOML, or has a key or a value that the flags don't know.
+    /// The file can't be read, is no TOML, or has a key or a value that the flags don't know. Or another user
+    /// may write it, and so choose the member's health check and hooks.
     pub(crate) fn read(file: &Path) -> Result<Self, Failure> {
+        let opened = gms_text::open(file).map_err(|error| unreadable(file, &error))?;
+        let about = opened.metadata().map_err(|error| unreadable(file, &error))?;
+        crate::files::check_writers(file, &about)
+            .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
+        Self::read_from(opened, file)
+    }
+
+    /// Like [`Self::read`], for settings that are only shown, or meant for another host. Anybody may own them.
+    pub(crate) fn read_draft(file: &Path) -> Result<Self, Failure> {
+        Self::read_from(gms_text::open(file).map_err(|error| unreadable(file, &error))?, file)
+    }
+
+    fn read_from(opened: File, file: &Path) -> Result<Self, Failure> {
         let name = file.display();
-        let text = crate::files::read_text(file).map_err(|error| {
-            Failure::usage(format!("{name} can't be read ({error}): name a readable file"))
-        })?;
+        let text = gms_text::read_from(opened, limits::TEXT).map_err(|error| unreadable(file, &error))?;
         let mut settings = Self::parse(&text)
             .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))?;
         settings.mistakes.iter_mut().for_each(|mistake| *mistake = format!("{name}, {}", excerpt(mistake)));
@@ -50,6 +63,10 @@ impl Settings {
 
     /// Reads the package's file, and the variables of its service, which win.
     pub(crate) fn of_package() -> Result<Self, Failure> {
+        // Only commands that check the service read these, and its own user may own them.
+        if let Some(service) = package::ids() {
+            crate::files::check_for(service.uid);
+        }
         Self::read(Path::new(package::SETTINGS))?.with_variables(package::variables()?)
     }
 
@@ -313,6 +330,10 @@ pub(crate) fn sentence(mut error: clap::Error) -> String {
         let _ = write!(all, "{}{}", if all.is_empty() { "" } else { " " }, line.trim());
         all
     })
+}
+
+fn unreadable(file: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("{} can't be read ({error}): name a readable file", file.display()))
 }
 
 fn with_default(arg: Arg, values: &[String]) -> Arg {

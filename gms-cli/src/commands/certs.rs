@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use gms_api::client::Client;
 use gms_quic::certs::{self, CertsError, Pem, Validity};
+use gms_text::permissions;
 use gms_x509::{Stage, dates};
 
 use crate::args::{CertsArgs, CertsCommand};
@@ -32,7 +33,7 @@ pub(crate) fn command(args: &CertsArgs) -> Result<Code, Failure> {
                 .validate()
                 .map_err(|error| Failure::usage(crate::exit::config_sentence(&error)))?;
             let ca_file = ca.join("ca.pem");
-            let ca = Pem { cert: read(&ca_file)?, key: read(&ca.join("ca.key"))? };
+            let ca = Pem { cert: read(&ca_file)?, key: read_key(&ca.join("ca.key"))? };
             let made = certs::member_with_hosts(&ca, cluster, name, hosts, Validity::around_now(*valid_for));
             let made = made.map_err(refused)?;
             if let Some(warning) = authority_warning(&made, &ca, &ca_file) {
@@ -100,9 +101,15 @@ fn read(file: &Path) -> Result<String, Failure> {
     })
 }
 
+fn read_key(file: &Path) -> Result<String, Failure> {
+    let key = read(file)?;
+    permissions::check_secret(file).map_err(|why| Failure::usage(format!("{}: {why}", file.display())))?;
+    Ok(key)
+}
+
 /// Writes both files. What is there already stays: a lost CA key can't be made again.
 fn write(dir: &Path, name: &str, made: &Pem) -> Result<(), Failure> {
-    std::fs::create_dir_all(dir).map_err(|error| unwritable(dir, &error))?;
+    std::fs::create_dir_all(dir).map_err(|error| unwritable(dir, error))?;
     let (cert, key) = (dir.join(format!("{name}.pem")), dir.join(format!("{name}.key")));
     for file in [&cert, &key] {
         if file.exists() {
@@ -127,9 +134,10 @@ fn create(file: &PathBuf, mode: u32, text: &str) -> Result<(), Failure> {
             opened.write_all(text.as_bytes())?;
             crate::files::sync(&opened, file)
         })
-        .map_err(|error| unwritable(file, &error))
+        .map_err(|error| unwritable(file, error))
 }
 
-fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
+fn unwritable(path: &Path, error: std::io::Error) -> Failure {
+    let error = permissions::explain(path, error);
     Failure::fault(format!("{} can't be written ({error}): choose another --out", path.display()))
 }

@@ -87,14 +87,19 @@ fn check(file: &Path, skip_files: bool) -> Result<Option<Caveat>, Failure> {
         let bytes = gms_text::bytes_from(bytes.as_slice(), gms_text::limits::SETTINGS).map_err(|error| {
             Failure::usage(format!("{} can't be read ({error}): shorten it", file.display()))
         })?;
+        // The units of jobs and followers make this check before they run the file's command.
+        if !skip_files && let Ok(about) = file.metadata() {
+            crate::files::check_writers(file, &about)
+                .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
+        }
         return job_file::check(file, &bytes);
     }
     let is_service = !skip_files && file == Path::new(package::SETTINGS) && package::unit_file().is_some();
     let settings = if is_service {
         Settings::of_package()?
     } else if skip_files {
-        // Another host has other variables.
-        Settings::read(file)?
+        // Another host has other variables and users.
+        Settings::read_draft(file)?
     } else {
         Settings::read(file)?.with_environment()?
     };
@@ -192,7 +197,7 @@ fn warn_of_checks(file: &str, settings: &Settings, matches: &ArgMatches) -> Opti
 
 /// Each setting with its value, and who set it.
 fn show(run: Command, file: Option<&Path>) -> Result<String, Failure> {
-    show_settings(run, file, &file.map_or_else(|| Ok(Settings::default()), Settings::read)?)
+    show_settings(run, file, &file.map_or_else(|| Ok(Settings::default()), Settings::read_draft)?)
 }
 
 fn show_settings(run: Command, file: Option<&Path>, settings: &Settings) -> Result<String, Failure> {

@@ -15,7 +15,7 @@ use gms_core::member::NAME_BYTES_MAX;
 use gms_text::escape;
 
 use super::jobs::{self, Job};
-use super::run;
+use super::{executable, run};
 use crate::args::{CronArgs, RunArgs};
 use crate::exit::{Code, Failure};
 
@@ -29,6 +29,7 @@ pub(crate) fn command(args: CronArgs) -> Result<Code, Failure> {
              or add --alone if there is only this host",
         ));
     }
+    executable::check_writers(&args.sendmail).map_err(|why| Failure::usage(format!("--sendmail {why}")))?;
     let job = Job::of_crontab(&role(&args), reload::start(&args)?, &args)?;
     // Each run takes about ten descriptors.
     run::raise_open_files();

@@ -23,7 +23,15 @@ pub(crate) fn check(program: &Path) -> Result<(), String> {
     mistake.map_or(Ok(()), |mistake| Err(format!("{} can't be run: {mistake}", program.display())))
 }
 
-/// The same for the first program of a shell command, as far as its text tells. `path` is the command's `PATH`.
+/// Returns a sentence that begins with the program's name, if another user may write it.
+pub(crate) fn check_writers(program: &Path) -> Result<(), String> {
+    let Some(file) = find(program) else { return Ok(()) };
+    let Ok(about) = file.metadata() else { return Ok(()) };
+    let checked = crate::files::check_writers(&file, &about);
+    checked.map_err(|why| format!("{} can't be run: {why}", program.display()))
+}
+
+/// Like [`check`], for the first program of a shell command, as far as its text tells. `path` is the command's `PATH`.
 pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), String> {
     let masked = shell::masked(script);
     let Some(program) = shell::commands(&masked).next().map(|words| words[0]) else { return Ok(()) };

@@ -300,7 +300,7 @@ fn a_reload_replaces_the_http_secret() {
 fn the_secret_counts_at_the_socket_too() {
     on_packaged_host(
         r#"
-        echo word > /run/secret; chmod 644 /run/secret
+        echo word > /run/secret; chown 901:901 /run/secret; chmod 640 /run/secret
         gms keygen --out /run/key; chown 901 /run/key
         member --key /run/key --name a --voters 1 --operators gms-admin --socket /run/gms/gms.sock --http-secret /run/secret --member-timeout 1s &
         gms wait

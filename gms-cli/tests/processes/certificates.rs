@@ -299,7 +299,7 @@ fn signing_checks_the_dates_of_the_ca() {
     let out = dir.path().display().to_string();
     let sign = |name: &str, listed: &str, ca: &certs::Pem, time: &str| {
         dir.write("ca.pem", listed);
-        dir.write("ca.key", &ca.key);
+        dir.write_with_mode("ca.key", 0o600, &ca.key);
         let ended = run(&["certs", "member", name, "--ca", &out, "--out", &out, "--valid-for", time]);
         (ended.status.code(), String::from_utf8(ended.stderr).unwrap())
     };
@@ -317,15 +317,6 @@ fn signing_checks_the_dates_of_the_ca() {
         assert!(ended == Some(0) && said.contains(words), "{name}: {ended:?} {said}");
     }
     assert_eq!(sign("f", &both, &good, "1h"), (Some(0), String::new()));
-}
-
-#[test]
-fn a_key_that_others_can_read_is_warned_of() {
-    let folder = Folder::new();
-    folder.fill(day(), day());
-    folder.dir.chmod("m.key", 0o644);
-    let said = folder.start().wait_log("open to others than its owner (mode 644)");
-    assert_has(&said, &["WARN", &format!("chmod 600 {}", folder.dir.file("m.key"))]);
 }
 
 #[test]
@@ -347,7 +338,7 @@ fn the_http_interface_speaks_https() {
     let hosts = [String::from("127.0.0.1")];
     let member = certs::member_with_hosts(&ca, "default", "m", &hosts, day()).unwrap();
     let files = [("ca.pem", &ca.cert), ("m.pem", &member.cert), ("m.key", &member.key)];
-    let [ca_file, cert, key] = files.map(|(name, text)| folder.dir.write(name, text));
+    let [ca_file, cert, key] = files.map(|(name, text)| folder.dir.write_with_mode(name, 0o600, text));
     let mut member = Member::start_at("m1", "127.0.0.1:0", &[], &["--http-cert", &cert, "--http-key", &key]);
     member.wait_view(&["m1"]);
     let at = format!("https://{}", member.http);

@@ -33,6 +33,7 @@ mod lead;
 mod operate;
 mod outages;
 mod outside;
+mod permissions;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

@@ -13,7 +13,7 @@ const FLAGS: &str = "--member-timeout 1s --log error";
 pub(crate) fn lone_host(schedule: &str, flags: &str) -> Cluster {
     let mut cluster = Cluster::with_flags(1, FLAGS);
     cluster.dir.write("job", "");
-    cluster.dir.write("secret", SECRET);
+    cluster.dir.write_with_mode("secret", 0o600, SECRET);
     let lead = gms(&["lead", "backup", "--schedule", schedule]);
     cluster.start(0, cluster.member(lead, 0, &format!("--alone {flags} -- sh job")));
     cluster[0].wait_answer("GET /v1/roles/backup", |role| role["job"]["next_run"].is_string());

@@ -97,7 +97,7 @@ async fn a_fallback_never_gets_another_members_leave() {
 #[test]
 fn a_wrong_secret_is_not_called_missing() {
     let folder = tempfile::tempdir().unwrap();
-    let [right, wrong] = ["right", "wrong"].map(|secret| folder.write(secret, secret));
+    let [right, wrong] = ["right", "wrong"].map(|secret| folder.write_with_mode(secret, 0o600, secret));
     let member = Member::start_at("a", "127.0.0.1:0", &[], &["--http-secret", &right]);
     for (flags, expected) in [(&["--http-secret", &wrong][..], "the secret is wrong"), (&[], "writes need")] {
         complains(gms(&["leave", "--at", &member.http]).args(flags), 1, &[expected]);

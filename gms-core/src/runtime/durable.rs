@@ -5,6 +5,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use gms_text::permissions::explain;
+
 /// How many bytes a disk writes either whole or not at all. Postgres's control file relies on it too.
 pub(super) const SECTOR: usize = 512;
 
@@ -37,7 +39,7 @@ pub(super) fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".new");
-    let mut file = File::create(&temporary)?;
+    let mut file = File::create(&temporary).map_err(|error| explain(temporary.as_ref(), error))?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;

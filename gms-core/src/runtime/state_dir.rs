@@ -28,6 +28,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use gms_text::permissions::{self, Access};
+
 use crate::clock;
 use crate::io::Update;
 use crate::runtime::durable;
@@ -89,6 +91,7 @@ impl StateDir {
         if missing.is_empty() && !dir.is_dir() {
             return Err(ErrorKind::NotADirectory.into());
         }
+        check_permissions(&dir)?;
         fs::create_dir_all(&dir)?;
         missing.into_iter().try_for_each(durable::sync_folder_of)?;
         let old_lock = dir.join(OLD_LOCK_FILE);
@@ -227,6 +230,33 @@ impl StateDir {
     }
 }
 
+/// Fails if this user may not use the directory or a file in it, as after a start as root.
+///
+/// # Errors
+///
+/// `PermissionDenied`, with the file, its owner and the step.
+pub fn check_permissions(dir: &Path) -> io::Result<()> {
+    let read_write = Access::READ_OK | Access::WRITE_OK;
+    // The other files are replaced by renaming, which only the directory must allow.
+    let written = [LOCK_FILE].into_iter().chain(snapshot_files::NAMES).map(|name| (name, read_write));
+    let read = [SEEDS_FILE, JOIN_FILE, seat::FILE].map(|name| (name, Access::READ_OK));
+    let mut files = written.chain(read);
+    permissions::check_access(dir, Access::WRITE_OK | Access::EXEC_OK)
+        .and_then(|()| files.try_for_each(|(name, it)| permissions::check_access(&dir.join(name), it)))
+        .map_err(|error| with_step(dir, &error))
+}
+
+/// Adds to a denied access how to give the directory to this user.
+fn with_step(dir: &Path, error: &io::Error) -> io::Error {
+    let (user, name) = (permissions::this_user(), permissions::quoted(dir));
+    let step = match dir.try_exists() {
+        Ok(true) => format!("if it is this member's, run chown -R {user} {name} && chmod -R u+rwX {name}"),
+        Ok(false) => format!("create it with install -d -o {user} {name}"),
+        Err(_) => format!("let {user} enter that folder, or choose another directory"),
+    };
+    io::Error::new(error.kind(), format!("{error}: {step}"))
+}
+
 /// Reads the directory's format version. Returns `None` if the file is missing or damaged.
 fn read_format(file: &Path) -> Option<u32> {
     let text = match gms_text::read_plain(file, gms_text::limits::STATE) {
@@ -269,6 +299,7 @@ pub(super) fn read(dir: &Path, cluster: &str, is_replica: bool) -> io::Result<Op
     let why = match gms_text::read_plain(&dir.join(SEEDS_FILE), gms_text::limits::STATE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(error.kind().into()),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(with_step(dir, &error)),
         Err(error) => format!("can't be read ({error})"),
         Ok(text) => match format::parse(&text, cluster) {
             Ok(list) if list.has_personal_seat() && !is_replica => {

@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use gms_text::{Lines, Skipped, limits};
+use gms_text::{Lines, Skipped, limits, permissions};
 use serde::de::DeserializeOwned;
 
 use super::absences::Absences;
@@ -111,7 +111,8 @@ impl Rolling {
         if let Some(file) = self.file.take() {
             return Ok(self.file.insert(file));
         }
-        let mut file = OpenOptions::new().create(true).append(true).open(&self.path)?;
+        let opened = OpenOptions::new().create(true).append(true).open(&self.path);
+        let mut file = opened.map_err(|error| permissions::explain(&self.path, error))?;
         self.size = file.metadata()?.len();
         if self.size > 0 {
             // A crash may have left half a line.

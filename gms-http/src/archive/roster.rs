@@ -196,7 +196,7 @@ struct LastLine {
 impl LastLine {
     fn replace(&self, line: &[u8]) -> io::Result<()> {
         let draft = self.path.with_added_extension("new");
-        let mut file = File::create(&draft)?;
+        let mut file = File::create(&draft).map_err(|error| gms_text::permissions::explain(&draft, error))?;
         file.write_all(line)?;
         crate::files::sync(&file, &draft)?;
         fs::rename(draft, &self.path)

@@ -10,6 +10,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 use gms_api::RunOutput;
+use gms_text::permissions::explain;
 use serde::{Deserialize, Serialize};
 
 /// JSON makes the longest output at most twice as long.
@@ -56,7 +57,8 @@ impl Folder {
     /// Returns the highest number that a file has, and the runs, oldest first. A damaged file is
     /// deleted, and costs only its own run.
     pub(super) fn read(&self) -> (u64, impl Iterator<Item = Kept> + use<>) {
-        let entries = fs::read_dir(&self.path).inspect_err(|error| {
+        let entries = fs::read_dir(&self.path).map_err(|error| explain(&self.path, error));
+        let entries = entries.inspect_err(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 tracing::warn!(target: "gms::http", %error, "earlier runs can't be read from {}", self.path.display());
             }
@@ -129,10 +131,10 @@ fn work(folder: &Path, queue: Receiver<Task>) {
 }
 
 fn write(folder: &Path, kept: &Kept) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(|error| explain(folder, error))?;
     // Output may hold secrets. An existing file would keep its own mode.
-    let mut file =
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, kept.number))?;
+    let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, kept.number));
+    let mut file = created.map_err(|error| explain(folder, error))?;
     file.write_all(&serde_json::to_vec(kept)?)
 }
 

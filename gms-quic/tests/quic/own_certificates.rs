@@ -116,6 +116,7 @@ async fn the_file_that_is_wrong_is_named_with_what_is_wrong() {
     let other = |name: &str, text: &str| {
         let file = dir.path().join(name);
         std::fs::write(&file, text).unwrap();
+        std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
         file
     };
     let is = |path: PathBuf, part: TlsPart| match part {

@@ -64,6 +64,7 @@ pub fn write(dir: &Path, member: &Pem, ca: &Pem) -> TlsFiles {
     let files = TlsFiles { cert: dir.join("m.pem"), key: dir.join("m.key"), ca: dir.join("ca.pem") };
     std::fs::write(&files.cert, &member.cert).unwrap();
     std::fs::write(&files.key, &member.key).unwrap();
+    std::fs::set_permissions(&files.key, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     std::fs::write(&files.ca, &ca.cert).unwrap();
     files
 }

@@ -4,7 +4,7 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use gms_text::limits;
+use gms_text::{limits, permissions};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -12,9 +12,6 @@ use super::{INSECURE, Key, KeyRing, PREFIX};
 
 /// Maximum number of keys. A rotation needs only two.
 const KEYS_MAX: usize = 16;
-/// The world-readable mode bit. Group access is allowed, because a service's group may need it.
-#[cfg(unix)]
-const READABLE_BY_OTHERS: u32 = 0o004;
 
 /// A key file that can't be used.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -55,11 +52,16 @@ pub enum KeyFault {
     /// This line has the same key or fingerprint as an earlier one.
     #[error("line {0} has the fingerprint of a line above: remove one of them")]
     Twice(usize),
+    /// Every user of this host may read the file. The text names its owner, and the step.
+    #[error("{0}")]
+    Exposed(String),
 }
 
 impl KeyRing {
-    /// Reads a key file, and logs a warning if it is world-readable. Each line holds a key from
-    /// `gms keygen`, the word `insecure`, or a comment after `#`.
+    /// Reads a key file. Each line holds a key from `gms keygen`, the word `insecure`, or a comment
+    /// after `#`.
+    ///
+    /// It refuses a file that every user may read, unless the file is on a read-only mount.
     ///
     /// # Errors
     ///
@@ -70,15 +72,9 @@ impl KeyRing {
             // Hide the key, because the error may end up in a log.
             return Err(KeyError { file: format!("{PREFIX}…").into(), fault: KeyFault::IsKey });
         }
-        let ring = read(file).and_then(|text| parse(&text));
-        let ring = ring.map_err(|fault| KeyError { file: file.to_owned(), fault })?;
-        if let Some(mode) = mode_open_to_others(file) {
-            let file = file.display();
-            tracing::warn!(
-                target: "gms::udp",
-                "other users can read the key file {file} (mode {mode:03o}) and could join with its key: chmod 600 {file}"
-            );
-        }
+        let refused = |fault| KeyError { file: file.to_owned(), fault };
+        let ring = read(file).and_then(|text| parse(&text)).map_err(refused)?;
+        permissions::check_secret(file).map_err(KeyFault::Exposed).map_err(refused)?;
         Ok(ring)
     }
 }
@@ -123,20 +119,6 @@ fn parse(text: &str) -> Result<KeyRing, KeyFault> {
     }
 }
 
-/// Returns the file's mode if it is world-readable.
-#[cfg(unix)]
-fn mode_open_to_others(path: &Path) -> Option<u32> {
-    use std::os::unix::fs::PermissionsExt as _;
-    let mode = std::fs::metadata(path).ok()?.permissions().mode() & 0o777;
-    (mode & READABLE_BY_OTHERS != 0).then_some(mode)
-}
-
-/// Returns `None`, because this system has no Unix file modes.
-#[cfg(not(unix))]
-fn mode_open_to_others(_path: &Path) -> Option<u32> {
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,14 +159,16 @@ mod tests {
         }
     }
 
-    #[cfg(unix)]
     #[test]
-    fn a_file_that_others_can_read_is_noticed() {
+    fn a_key_that_all_may_read_is_refused() {
         use std::os::unix::fs::PermissionsExt as _;
-        let file = tempfile::NamedTempFile::new().unwrap();
-        for (mode, open) in [(0o600, None), (0o640, None), (0o604, Some(0o604))] {
-            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(mode)).unwrap();
-            assert_eq!(mode_open_to_others(file.path()), open);
+        // Everybody may enter this folder, unlike some that TMPDIR names.
+        let file = tempfile::NamedTempFile::new_in("/tmp").unwrap();
+        std::fs::write(&file, ONE).unwrap();
+        for (mode, is_refused) in [(0o600, false), (0o640, false), (0o604, true), (0o602, true)] {
+            std::fs::set_permissions(&file, std::fs::Permissions::from_mode(mode)).unwrap();
+            let fault = KeyRing::read(&file).err().map(|error| error.fault);
+            assert_eq!(matches!(fault, Some(KeyFault::Exposed(_))), is_refused, "{mode:o}");
         }
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn identity() -> Result<Identity, String> {
 pub fn write_credentials(folder: &Path) -> Result<(), Failure> {
     let write = || -> Result<(), Box<dyn Error>> {
         for (name, text) in TLS_FILES.into_iter().zip(issue()?).chain([(KEY_FILE, KEY.into())]) {
-            // Members warn if other users can read a key.
+            // Members refuse a key that all users can read.
             let file = File::options().write(true).create_new(true).mode(0o600).open(folder.join(name));
             file?.write_all(text.as_bytes())?;
         }

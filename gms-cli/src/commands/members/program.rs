@@ -39,6 +39,7 @@ pub(super) async fn run(
 ) -> Result<Code, Failure> {
     let program = Path::new(&line[0]);
     executable::check(program).map_err(Failure::usage)?;
+    executable::check_writers(program).map_err(Failure::usage)?;
     let failed = |error: std::io::Error| {
         Failure::fault(format!("signals can't be watched ({error}): raise this process's limits"))
     };

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +17,7 @@ use crate::crontab::{Crontab, Entry, Format, JOBS_MAX, Remark};
 use crate::daemon::executable;
 use crate::daemon::jobs::{Account, CronFile, FileState, Roster, Source, Task};
 use crate::exit::Failure;
+use crate::files::check_writers;
 
 /// The limit per file. A file that is not a crontab at all would have a mistake on every line.
 const MISTAKES_SHOWN: usize = 10;
@@ -81,13 +81,11 @@ impl Loader<'_> {
             let file = self.file(path, name.clone(), None);
             return Source { name, is_folder: false, state: file.state.clone(), files: vec![file] };
         };
-        let (state, listing) = match paths::list(path) {
+        let is_safe = self.admit(path, check_writers(path, &metadata));
+        let (state, listing) = match is_safe.and_then(|()| paths::list(path)) {
             Ok(listing) => (if listing.is_empty { FileState::Empty } else { FileState::Read }, listing),
             Err(error) => (self.refuse(path, &name, &error), paths::Listing::default()),
         };
-        if let Some(why) = paths::other_writers(&metadata) {
-            self.warn(path, &format!("is not safe: {why}"));
-        }
         if listing.is_empty && !self.is_optional(path) {
             self.warn(path, "is empty, as after a failed mount: if it should have no jobs, put a file .placeholder into it");
         }
@@ -157,23 +155,12 @@ impl Loader<'_> {
         let args = self.args;
         let file =
             if args.check && !is_in_folder { gms_text::open(path)? } else { gms_text::open_plain(path)? };
-        let (metadata, link) = (file.metadata()?, path.symlink_metadata()?);
-        let file_warning = paths::other_writers(&metadata);
-        if metadata.is_file()
-            && let Some(why) = file_warning.or_else(|| paths::other_writers(&link))
-        {
-            // Earlier releases accepted the remaining cases, so those only get a warning.
-            let is_world_writable = metadata.mode() & 0o002 != 0;
-            let can_run_as_anyone = args.system && geteuid().is_root();
-            let is_refused =
-                is_in_folder || is_world_writable || (file_warning.is_some() && can_run_as_anyone);
-            match (is_refused, args.check) {
-                (true, false) => return Err(io::Error::other(why)),
-                // A user may check a draft before giving it the right owner and mode.
-                (true, true) => self.warn(path, &format!("is refused without --check: {why}")),
-                (false, _) => self.warn(path, &format!("is not safe: {why}")),
-            }
+        let metadata = file.metadata()?;
+        let mut writers = check_writers(path, &metadata);
+        if is_in_folder || args.system {
+            writers = writers.and_then(|()| paths::check_group(path, &metadata));
         }
+        self.admit(path, writers)?;
         if self.bytes + metadata.len().min(limits::CRONTAB) > BYTES_MAX {
             return Err(io::Error::other(format!(
                 "all files together are larger than {}",
@@ -184,6 +171,17 @@ impl Loader<'_> {
         self.bytes += bytes.len() as u64;
         // Comments may be in any encoding, so the parser judges each line.
         Ok(gms_text::decode(&bytes))
+    }
+
+    /// Refuses a file or a folder that has other `writers`.
+    fn admit(&mut self, path: &Path, writers: Result<(), String>) -> io::Result<()> {
+        let Err(why) = writers else { return Ok(()) };
+        if !self.args.check {
+            return Err(io::Error::other(why));
+        }
+        // A user may check a draft before giving it the right owner and mode.
+        self.warn(path, &format!("is refused without --check: {why}"));
+        Ok(())
     }
 
     fn task(&mut self, path: &Path, entry: Entry) -> Result<Arc<Task>, String> {

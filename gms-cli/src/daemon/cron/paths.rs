@@ -5,6 +5,7 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use gms_text::permissions::{explain, quoted};
 use rustix::process::geteuid;
 
 use crate::crontab;
@@ -28,7 +29,8 @@ pub(super) struct Listing {
 }
 
 pub(super) fn list(folder: &Path) -> io::Result<Listing> {
-    let entries = folder.read_dir()?.take(ENTRIES_MAX + 1).map(|entry| Ok(entry?.path()));
+    let entries = folder.read_dir().map_err(|error| explain(folder, error))?;
+    let entries = entries.take(ENTRIES_MAX + 1).map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<_>>>()?;
     if paths.len() > ENTRIES_MAX {
         return Err(io::Error::other(format!("it has more than {ENTRIES_MAX} entries")));
@@ -72,19 +74,15 @@ pub(super) fn name(path: &Path) -> String {
     last(path).or_else(|| last(&path.canonicalize().ok()?)).unwrap_or_default()
 }
 
-/// Returns a warning if another user may write this file or folder, and could thereby run commands as this
-/// process.
-pub(super) fn other_writers(about: &Metadata) -> Option<&'static str> {
-    // A link's mode means nothing.
-    let mode = if about.is_symlink() { 0 } else { about.mode() };
-    if mode & 0o002 != 0 {
-        Some("everyone may write it, so run chmod go-w on it")
-    } else if [0, geteuid().as_raw()].contains(&about.uid()) {
-        // Root or this user owns it. The group matters only to root: most users have a group of their own.
-        (geteuid().is_root() && mode & 0o020 != 0).then_some("its group may write it, so run chmod g-w on it")
-    } else if about.is_symlink() {
-        Some("another user owns this link, so run chown -h root on it")
-    } else {
-        Some("another user owns it and may write it, so run chown root on it")
+/// Refuses root's crontab if its group may write it.
+pub(super) fn check_group(path: &Path, about: &Metadata) -> Result<(), String> {
+    // The group matters only to root: most users have a group of their own.
+    let is_roots = geteuid().is_root() && about.is_file() && about.uid() == 0;
+    if is_roots && about.mode() & 0o020 != 0 {
+        return Err(format!(
+            "it belongs to root, and its group may write it: run chmod g-w {}",
+            quoted(path)
+        ));
     }
+    Ok(())
 }

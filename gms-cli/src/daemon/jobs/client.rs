@@ -59,7 +59,7 @@ pub(crate) fn serve(
 pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let program = args.program()?;
     let path = Path::new(&program[0]);
-    executable::check(path).map_err(|sentence| {
+    executable::check(path).and_then(|()| executable::check_writers(path)).map_err(|sentence| {
         let exists = (path.components().count() > 1 && path.exists()) || executable::find(path).is_some();
         Failure { code: if exists { Code::NotRunnable } else { Code::NotFound }, sentence }
     })?;

@@ -168,6 +168,7 @@ impl Job {
     pub(crate) fn of_lead(args: &LeadArgs) -> Result<Self, Failure> {
         // Report a missing program now, and not during a takeover.
         executable::check(args.program[0].as_ref()).map_err(Failure::usage)?;
+        executable::check_writers(args.program[0].as_ref()).map_err(Failure::usage)?;
         let caller = match (&args.at, args.forward_hup) {
             (Some(_), _) => {
                 Caller::of_client(Stops { waiting: &[SIGTERM, SIGINT], running: &[SIGTERM, SIGINT] })

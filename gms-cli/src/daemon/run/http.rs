@@ -180,7 +180,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
             Error::Certificate(..) => Self::usage(format!("--http-cert {error}")),
-            Error::Key(..) => Self::usage(format!("--http-key {error}")),
+            Error::Key(..) | Error::ExposedKey(..) => Self::usage(format!("--http-key {error}")),
             Error::History(..) => Self::fault(format!("--history-file {error}")),
             _ => Self::fault(error.to_string()),
         }

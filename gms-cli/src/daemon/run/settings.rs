@@ -17,12 +17,19 @@ use crate::exit::{Failure, config_sentence, no_thread};
 pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     check_bounds(args)?;
     access::validate(args)?;
+    check_hook_writers(args)?;
     // A script that exists but can't start is only a warning: such settings have always started a member.
     let is_missing = args.outside.on_event.as_deref().is_some_and(|hook| executable::find(hook).is_none());
     match hook_mistake(args) {
         Some(why) if is_missing => Err(Failure::usage(why)),
         _ => Ok(()),
     }
+}
+
+/// Refuses a program of `--on-event` that another user may write.
+pub(crate) fn check_hook_writers(args: &RunArgs) -> Result<(), Failure> {
+    let checked = args.outside.on_event.as_deref().map_or(Ok(()), executable::check_writers);
+    checked.map_err(|why| Failure::usage(format!("--on-event {why}")))
 }
 
 /// Why the program of `--on-event` can't start.

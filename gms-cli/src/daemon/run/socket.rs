@@ -7,6 +7,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use gms_net::accounts::Group;
+use gms_text::permissions;
 use rustix::fs::{Mode, RawMode};
 use rustix::net::{SocketAddrUnix, bind, listen};
 use rustix::process::umask;
@@ -30,7 +31,7 @@ impl Drop for SocketFile {
 }
 
 pub(super) fn open(path: &Path, mode: u32) -> Result<(UnixListener, SocketFile), Failure> {
-    try_open(path, mode).map_err(|error| explain(path, &error))
+    try_open(path, mode).map_err(|error| explain(path, &permissions::explain(path, error)))
 }
 
 /// Fails if no user could open the socket. It changes nothing, and a member may be using it.
@@ -55,6 +56,9 @@ fn explain(path: &Path, error: &io::Error) -> Failure {
     let why = match error.kind() {
         ErrorKind::AddrInUse if is_socket(path) => "is in use: stop the other member, or choose another path",
         ErrorKind::AddrInUse => "exists and is not a socket: choose another path",
+        ErrorKind::PermissionDenied if is_socket(path) => &format!(
+            "can't be replaced ({error}): stop that user's member and delete it, or choose another path"
+        ),
         ErrorKind::InvalidFilename => {
             &format!("is too long for a socket: use at most {SOCKET_PATH_MAX} bytes")
         }
@@ -65,23 +69,46 @@ fn explain(path: &Path, error: &io::Error) -> Failure {
 
 fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
     let address = address_of(path)?;
-    path.parent().map(fs::create_dir_all).transpose()?;
-    // A killed member leaves its file behind.
-    if is_socket(path)
-        && UnixStream::connect(path).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
-    {
-        fs::remove_file(path)?;
+    // The socket's own mode says who may connect, so new folders let everybody pass.
+    with_umask(0o022, || path.parent().map(fs::create_dir_all).transpose())?;
+    if is_socket(path) {
+        match UnixStream::connect(path) {
+            // A killed member leaves its file behind.
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path)?,
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(error),
+            _ => {}
+        }
     }
     let socket = platform::unix_socket()?;
     // Create the file with its final mode: a client that came before a `chmod` would be denied and give up.
-    // The umask is process-wide, but no other thread creates files yet.
-    let old_umask = umask(Mode::from_raw_mode((!mode & 0o777) as RawMode));
-    let bound = bind(&socket, &address);
-    umask(old_umask);
-    bound?;
+    with_umask(!mode & 0o777, || bind(&socket, &address))?;
     let file = SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino() };
     listen(&socket, i32::MAX)?;
     Ok((socket.into(), file))
+}
+
+/// The umask is process-wide, but no other thread creates files yet.
+fn with_umask<T>(mask: u32, create: impl FnOnce() -> T) -> T {
+    let old_mask = umask(Mode::from_raw_mode(mask as RawMode));
+    let created = create();
+    umask(old_mask);
+    created
+}
+
+/// Fails if a folder on the way to the socket keeps this group out.
+pub(super) fn check_way(path: &Path, Group { name, id: group, .. }: &Group) -> Result<(), String> {
+    let Ok(path) = std::path::absolute(path) else { return Ok(()) };
+    for folder in path.ancestors().skip(1) {
+        let Ok(about) = folder.metadata() else { continue };
+        let may_enter = if about.gid() == *group { 0o010 } else { 0o001 };
+        if about.mode() & may_enter == 0 {
+            let (folder, ownership) = (permissions::quoted(folder), permissions::ownership(&about));
+            return Err(format!(
+                "the group {name} can't enter {folder}, which {ownership}: run chmod go+x {folder}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Opens the socket to a second group. A member without capabilities can't give the file away, but it can set an ACL.

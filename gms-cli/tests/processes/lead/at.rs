@@ -61,7 +61,7 @@ fn a_job_fails_over_from_a_frozen_member() {
 #[test]
 fn tcp_clients_need_the_secret_and_the_ca() {
     let host = Host::start();
-    host.write("secret", "word\n");
+    host.write_with_mode("secret", 0o600, "word\n");
     host.expect("gms certs ca --out . && gms certs member b --host 127.0.0.1 --ca . --out .", 0, "");
     let other = host.join("b", &["--http-secret", "secret", "--http-cert", "b.pem", "--http-key", "b.key"]);
     let at = format!("--at unix:none,https://{} --http-ca ca.pem", other.http);

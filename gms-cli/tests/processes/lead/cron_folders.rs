@@ -157,9 +157,12 @@ fn root_distrusts_the_files_of_other_users() {
     let host = Host::start();
     ["b", "d/c"].iter().for_each(|file| host.crontab(file, "@daily true"));
     host.expect("chown 65534 b d/c", 0, "");
-    let _cron = host.spawn("gms cron b d --at $GMS_AT");
-    host.wait_for("log", "b is not safe: another user owns it");
-    host.wait_for("log", "d/c can't be used as a crontab: another user owns it");
+    host.crontab("e/f", "@daily true");
+    host.expect("chown 65534 e", 0, "");
+    let _cron = host.spawn("gms cron b d e --at $GMS_AT");
+    for path in ["b", "d/c", "e"] {
+        host.wait_for("log", &format!("{path} can't be used as a crontab: it belongs to"));
+    }
 }
 
 #[test]

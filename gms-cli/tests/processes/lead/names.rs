@@ -30,7 +30,7 @@ fn a_claim_keeps_its_member_when_the_name_is_lost() {
 #[ignore = "needs user namespaces"]
 fn a_refused_write_goes_to_the_socket_of_the_same_member() {
     let host = Host::start();
-    host.expect("echo word > secret; echo wrong > wrong", 0, "");
+    host.expect("umask 077; echo word > secret; echo wrong > wrong", 0, "");
     let members = ["b", "c"].map(|name| host.join(name, &["--http-secret", "secret"]));
     let [b, c] = members.each_ref().map(|member| &member.http);
     let script = format!(

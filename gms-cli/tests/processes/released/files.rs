@@ -10,7 +10,7 @@ fn key_token_and_history_carry_over() {
 fn carry_over(release: Release) {
     let dir = tempfile::tempdir().unwrap();
     for file in ["gms.key", "token", "history.jsonl"] {
-        fs::write(dir.path().join(file), recorded(release, file)).unwrap();
+        dir.write_with_mode(file, 0o600, recorded(release, file));
     }
     if Release::since("0.1.9").any(|it| it == release) {
         let absences = "history.jsonl.absences.gms";
@@ -136,11 +136,14 @@ fn old_certificates_work_beside_new_ones() {
 
 fn certificates_work(release: Release) {
     let dir = tempfile::tempdir().unwrap();
-    stdout(command("certs member b --out").arg(dir.path()).current_dir(release.folder()));
+    for file in ["ca.pem", "ca.key", "a.pem", "a.key"] {
+        dir.write_with_mode(file, 0o600, recorded(release, file));
+    }
+    stdout(command("certs member b --out").arg(dir.path()).current_dir(&dir));
     let seed = free_addr();
     let start = |name, bind: &str, files: &str| {
         let mut run = command("run --transport quic --tls-ca ca.pem --http 127.0.0.1:0 --json --log error");
-        run.args(["--name", name, "--bind", bind, "--join", &seed]).current_dir(release.folder());
+        run.args(["--name", name, "--bind", bind, "--join", &seed]).current_dir(&dir);
         Member::spawn(name, run.args([format!("--tls-cert={files}.pem"), format!("--tls-key={files}.key")]))
     };
     let _old = start("a", &seed, "a");

@@ -27,10 +27,19 @@ fn routes_exit_codes_fields_and_metrics_remain() {
     tour.record.check("interface.txt");
 }
 
+/// A folder with a private `gms.key`, because every user may read the one in Git.
+fn key_folder() -> TempDir {
+    let dir = TempDir::new().unwrap();
+    dir.write_with_mode("gms.key", 0o600, recorded(Release::of("0.1.1"), "gms.key"));
+    dir
+}
+
 fn start(seeds: &[String], verb: &str, name: &str, bind: &str, more: &str) -> Member {
+    let keys = key_folder();
     let common = format!(
-        "--join {} --key gms.key --tag zone=a --http 127.0.0.1:0 --json --log error",
-        seeds.join(",")
+        "--join {} --key {} --tag zone=a --http 127.0.0.1:0 --json --log error",
+        seeds.join(","),
+        keys.file("gms.key")
     );
     Member::spawn(name, command(&format!("{verb} --name {name} --bind {bind} {common} {more}")))
 }
@@ -114,6 +123,7 @@ impl Tour {
 #[ignore = "slow, so .ci/run runs it"]
 fn reports_of_the_tools_keep_their_fields() {
     let mut record = Record::default();
+    let keys = key_folder();
     for line in [
         "demo --members 3 --member-timeout 2s",
         "doctor --key gms.key --bind 127.0.0.1:0 --http off",
@@ -123,7 +133,7 @@ fn reports_of_the_tools_keep_their_fields() {
         "simulate --published p1-stopped-watcher-1s",
         "simulate --published list",
     ] {
-        let report = finish(command(line).arg("--json"));
+        let report = finish(command(line).arg("--json").current_dir(&keys));
         let source = format!("gms {line}, exit {}", report.status.code().unwrap());
         record.add_json(&source, &serde_json::from_slice(&report.stdout).unwrap());
     }

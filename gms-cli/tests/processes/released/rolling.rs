@@ -156,7 +156,7 @@ fn start(program: &str, transport: &str, seeds: usize) -> Cluster {
     let mut cluster = Cluster::new(3);
     cluster.flags = format!("{flags} {state} {transport} --join {}", cluster.addrs[..seeds].join(","));
     for file in ["gms.key", "ca.pem", "a.pem", "a.key"] {
-        cluster.dir.write(file, recorded(Release::of("0.1.1"), file));
+        cluster.dir.write_with_mode(file, 0o600, recorded(Release::of("0.1.1"), file));
     }
     (0..3).for_each(|n| spawn(&mut cluster, n, program));
     cluster.members().for_each(|member| wait_ready(member, 3));

@@ -7,9 +7,10 @@ use rustix::process::{PidfdFlags, pidfd_open};
 
 use super::*;
 
-/// The only variables that commands get from the user who runs the tests.
-const INHERITED: [&str; 7] =
-    ["PATH", "HOME", "USER", "TMPDIR", "LD_LIBRARY_PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
+/// The only variables that commands get from the user who runs the tests. With `SUDO_UID`, root may run
+/// the programs of that user's checkout.
+const INHERITED: [&str; 8] =
+    ["PATH", "HOME", "USER", "SUDO_UID", "TMPDIR", "LD_LIBRARY_PATH", "RUST_BACKTRACE", "LLVM_PROFILE_FILE"];
 
 /// The program, without the environment of the user who runs the tests.
 ///

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use crate::runtime::durable;
 use crate::snapshot::Memo;
 
-const NAMES: [&str; 2] = ["memo.a", "memo.b"];
+pub(super) const NAMES: [&str; 2] = ["memo.a", "memo.b"];
 /// Starts each file. The format, a serial number, the snapshot's length, a checksum and the
 /// snapshot follow.
 const MAGIC: &[u8; 8] = b"gms memo";

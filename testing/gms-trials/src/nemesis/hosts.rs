@@ -87,6 +87,9 @@ impl Hosts {
         if let Some(python) = &options.clients {
             python.install(&cluster.folder)?;
             cluster.write(SECRET, "known-only-in-these-namespaces")?;
+            let secret = cluster.folder.path().join(SECRET);
+            std::fs::set_permissions(&secret, std::os::unix::fs::PermissionsExt::from_mode(0o600))
+                .map_err(|error| Failure::fault(format!("{SECRET} can't be made private: {error}")))?;
         }
         if has_followers {
             followers::install_hooks(&cluster)?;

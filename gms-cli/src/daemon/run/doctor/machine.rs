@@ -1,7 +1,4 @@
-//! `gms doctor`: checks this host's socket buffers, file limit, key file modes and kernel features.
-
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+//! `gms doctor`: checks this host's socket buffers, file limit and kernel features.
 
 use gms_core::config::MEMBERS_MAX;
 use gms_core::internal::IS_LINUX;
@@ -21,9 +18,7 @@ const DESCRIPTORS_MIN: u64 = 1024;
 /// Runs all checks of this host.
 pub(super) fn look(args: &RunArgs, has_jobs: bool) -> Vec<Finding> {
     let descriptors = descriptors(open_files::raise());
-    let files = [(&args.key, "key"), (&args.quic.tls_key, "TLS key")];
-    let secrets = files.into_iter().filter_map(|(file, about)| secret(about, file.as_deref()?));
-    let mut findings: Vec<_> = secrets.collect();
+    let mut findings = Vec::new();
     findings.extend(socket_limit("rmem_max").map(buffer));
     findings.extend(socket_limit("wmem_max").and_then(send_buffer));
     findings.push(descriptors);
@@ -110,17 +105,6 @@ fn descriptors(limit: u64) -> Finding {
     )
 }
 
-/// Who can read a secret. That it can be read by this process was checked when the port was opened.
-fn secret(about: &str, file: &Path) -> Option<Finding> {
-    let mode = std::fs::metadata(file).ok()?.permissions().mode() & 0o777;
-    let name = file.display();
-    if mode & 0o004 == 0 {
-        return Some(Finding::ok(about, format!("{name} is secret (mode {mode:03o})")));
-    }
-    let what = format!("every user of this machine can read {name} (mode {mode:03o})");
-    Some(Finding::new(Grade::Warning, about, what, format!("chmod 600 {name}")))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -134,14 +118,5 @@ mod tests {
         assert_eq!(descriptors(4096).grade, Grade::Ok);
         assert_eq!(descriptors(1024).grade, Grade::Note);
         assert_eq!(descriptors(256).grade, Grade::Warning);
-    }
-
-    #[test]
-    fn a_key_that_all_can_read_is_a_warning() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        for (mode, grade) in [(0o600, Grade::Ok), (0o644, Grade::Warning)] {
-            std::fs::set_permissions(file.path(), std::fs::Permissions::from_mode(mode)).unwrap();
-            assert_eq!(secret("key", file.path()).unwrap().grade, grade);
-        }
     }
 }

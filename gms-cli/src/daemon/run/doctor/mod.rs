@@ -15,6 +15,7 @@ mod machine;
 mod member;
 mod mismatch;
 mod path;
+mod permissions;
 mod replicas;
 mod rights;
 mod seeds;
@@ -100,7 +101,8 @@ impl Finding {
 pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     // `readable` lacks the files that this user can't read. `skipped` is why the network is not checked, with advice.
     let (mut findings, mut readable, mut skipped) = (Vec::new(), args.clone(), None);
-    if args.config.is_none() && is_packaged() {
+    let is_service = args.config.is_none() && is_packaged();
+    if is_service {
         let settings = Settings::of_package()?;
         let sources = settings.sources(package::SETTINGS.as_ref());
         findings.push(Finding::ok("settings", format!("those of {sources}")));
@@ -144,12 +146,18 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
         Err(failure) => findings.push(Finding::failure("settings", failure)),
     }
     findings.extend(outdated_join);
+    findings.extend(permissions::look(args, is_service, &findings));
     let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
     let hook = hook.or_else(|| {
         Some(format!("--on-event {}", executable::interpreter_doubt(args.outside.on_event.as_deref()?)?))
     });
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
     findings.extend(machine::look(args, has_jobs));
+    report(args, &findings)
+}
+
+/// Prints the findings, and fails if any is a problem.
+fn report(args: &RunArgs, findings: &[Finding]) -> Result<Code, Failure> {
     let is_fine = findings.iter().all(|it| it.grade != Grade::Problem);
     if args.outside.json {
         let checks: Vec<Value> = findings.iter().map(Finding::json).collect();
