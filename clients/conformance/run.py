@@ -156,7 +156,7 @@ def main() -> int:
     parser.add_argument(
         "clients", nargs="+", metavar="CLIENT", help="python, node, rust, mutants or NAME=COMMAND"
     )
-    parser.add_argument("-k", default="", metavar="WORD", help="run only cases with this in their name")
+    parser.add_argument("-k", default="", metavar="WORD", help="run only cases with one of these, as a,b")
     parser.add_argument("--light", action="store_true", help="leave out cases that need the whole machine")
     parser.add_argument("--jobs", type=int, default=48, help="cases at a time (default: 48)")
     parser.add_argument(
@@ -176,7 +176,8 @@ def main() -> int:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 8192), limit))
 
-    cases = {name: case for name, case in load_cases().items() if options.k in name}
+    words = options.k.split(",")
+    cases = {name: case for name, case in load_cases().items() if any(word in name for word in words)}
     examples = {
         name: shlex.split(command) for name, _, command in (it.partition("=") for it in options.example)
     }

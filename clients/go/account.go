@@ -12,7 +12,7 @@ import (
 // While a member is down, any user of its host may listen on its port. That user would get the
 // client's secret, and could hand out false lists and turns. So before a new connection to this host
 // carries anything, the client asks the kernel who owns the listener. The first owner is remembered,
-// and only root may replace it.
+// and only it and root are accepted.
 //
 // Another host, a NAT rule or another system shows no owner, and is not checked. But a program can
 // hide by closing its listener after it has accepted. So a loopback address that had an owner must
@@ -54,8 +54,10 @@ func (a *account) admit(uid uint32, isFound, isLoopback bool) (warning string, e
 	case !isFound:
 		return "", nil
 	case !a.isKnown || uid == a.uid || uid == 0:
-		a.isKnown = true
-		a.uid = uid
+		if !a.isKnown {
+			a.isKnown = true
+			a.uid = uid
+		}
 		a.reported = 0
 		return "", nil
 	case uid != a.reported:

@@ -46,7 +46,7 @@ function warnOnce(message) {
 //
 // While a member is down, any user of its host may listen on its port. That user would get the secret, and
 // could hand out false turns. So before a new connection to this host carries anything, the client looks up
-// the listener's owner in /proc/net. The first owner is remembered, and only root may replace it.
+// the listener's owner in /proc/net. The first owner is remembered, and only it and root are accepted.
 //
 // Another host or a NAT rule shows no owner, and is not checked. But a program can hide by closing its listener
 // after it has accepted. So a loopback address that had an owner must still have one.
@@ -79,7 +79,7 @@ function checkAccount(at, { localAddress, remoteAddress, remotePort }) {
   if (uid === undefined) {
     if (isLoopback && first !== undefined) return "the program that took the connection no longer listens";
   } else if (first === undefined || uid === first || uid === 0) {
-    accounts.set(at, uid);
+    accounts.set(at, first ?? uid);
   } else {
     const objection =
       `the user with uid ${uid} listens there now, and not the one with uid ${first} that answered first: ` +

@@ -17,11 +17,13 @@ pub(super) struct FirstAccount(Arc<Mutex<Option<u32>>>);
 impl FirstAccount {
     /// Checks a new connection to a port.
     pub(super) fn check_port(&self, stream: &TcpStream) -> io::Result<()> {
-        let peer = stream.peer_addr()?.ip().to_canonical();
-        if !peer.is_loopback() && peer != stream.local_addr()?.ip().to_canonical() {
+        let listener =
+            SocketOwners::open().ok().and_then(|owners| owners.of_listener(&SockRef::from(stream)));
+        // The listener of another host is always unknown.
+        if listener.is_none() && !stream.peer_addr()?.ip().to_canonical().is_loopback() {
             return Ok(());
         }
-        self.check(SocketOwners::open().ok().and_then(|owners| owners.of_listener(&SockRef::from(stream))))
+        self.check(listener)
     }
 
     /// Checks a new connection to a Unix socket, whose path may be in a shared folder.
@@ -40,7 +42,7 @@ impl FirstAccount {
             // A program may have accepted the connection, and closed its listener to stay unknown.
             (Some(_), None) => Err(io::ErrorKind::ConnectionReset.into()),
             _ => {
-                *first = listener;
+                *first = first.or(listener);
                 Ok(())
             }
         }
@@ -52,10 +54,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_root_can_take_the_place_of_the_first_account() {
+    fn only_the_first_account_and_root_are_accepted() {
         let account = FirstAccount::default();
         let listeners = [None, Some(7), Some(8), None, Some(7), Some(0), Some(7)];
         let accepted = listeners.map(|listener| account.check(listener).is_ok());
-        assert_eq!(accepted, [true, true, false, false, true, true, false]);
+        assert_eq!(accepted, [true, true, false, false, true, true, true]);
     }
 }

@@ -3,7 +3,7 @@
 While a member is down, any user of its host may listen on its port. That user would get the client's
 secret, and could hand out false lists and turns. So before a new connection to this host carries
 anything, one sock_diag(7) request asks the kernel who owns the listener. The first owner is remembered,
-and only root may replace it.
+and only it and root are accepted.
 
 Another host, a NAT rule or another system shows no owner, and is not checked. But a program can hide by
 closing its listener after it has accepted. So a loopback address that had an owner must still have one.
@@ -56,7 +56,8 @@ class Account:
             if is_loopback and self._uid is not None:
                 raise OSError("the program that took the connection no longer listens")
         elif self._uid is None or uid in (0, self._uid):
-            self._uid = uid
+            if self._uid is None:
+                self._uid = uid
             self._refusals.clear()
         else:
             raise self._refuse(uid)

@@ -19,7 +19,7 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>While a member is down, any user of its host may listen on its port. That user would get the client's secret,
  * and could hand out false lists and turns. So before a new connection to this host carries anything, the client
- * looks up the listener's owner in /proc/net. The first owner is remembered, and only root may replace it.
+ * looks up the listener's owner in /proc/net. The first owner is remembered, and only it and root are accepted.
  *
  * <p>Another host, a NAT rule or another system shows no owner, and is not checked. But a program can hide by closing
  * its listener after it has accepted. So a loopback address that had an owner must still have one.
@@ -54,8 +54,8 @@ final class Account {
             }
             return;
         }
-        long expected = remembered.updateAndGet(known -> known == NONE || uid == 0 ? uid : known);
-        if (uid == expected) {
+        long expected = remembered.updateAndGet(known -> known == NONE ? uid : known);
+        if (uid == expected || uid == 0) {
             reported.set(NONE);
             return;
         }
