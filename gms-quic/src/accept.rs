@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::check;
+use crate::close_code::CloseCode;
 use crate::connections;
-use crate::end::CloseCode;
 use crate::gate::Reply;
 use crate::link::Link;
 use crate::naming;

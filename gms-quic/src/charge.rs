@@ -9,7 +9,7 @@ use gms_core::transport::DropReason;
 use gms_core::{Timestamp, clock};
 
 use crate::buffered::StreamBuffer;
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::link::Link;
 use crate::shared::Shared;
 

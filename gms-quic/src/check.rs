@@ -20,7 +20,8 @@ use quinn::{
 };
 use tokio::time::timeout;
 
-use crate::end::{self, CloseCode};
+use crate::close_code::CloseCode;
+use crate::end;
 use crate::limits::{CHECK_BYTES_MAX, CHECK_RTT, CHECK_RTT_MAX};
 use crate::shared::Shared;
 use crate::socket::CheckSocket;

@@ -19,8 +19,8 @@ use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
 use crate::accept;
+use crate::close_code::CloseCode;
 use crate::dates;
-use crate::end::CloseCode;
 use crate::expiry::Reminders;
 use crate::limits::{CLOSE_MAX, DATAGRAM_BUFFER, Limits};
 use crate::renewal;

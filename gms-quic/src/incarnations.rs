@@ -14,7 +14,7 @@ use gms_core::clock;
 use gms_core::view::View;
 use tokio::time::sleep;
 
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::link::{Link, Ping};
 use crate::peers::Peers;
 use crate::shared::{Shared, lock};

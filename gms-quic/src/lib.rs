@@ -59,6 +59,7 @@ mod buffered;
 pub mod certs;
 mod charge;
 mod check;
+mod close_code;
 mod congestion;
 mod connections;
 mod curves;

@@ -20,7 +20,8 @@ use gms_core::Timestamp;
 use gms_core::transport::SendFailure;
 use tokio::sync::{Notify, oneshot};
 
-use crate::end::{CloseCode, LinkEnd};
+use crate::close_code::CloseCode;
+use crate::end::LinkEnd;
 use crate::limits::{BACKOFF_ENTRIES_MAX, BACKOFF_MAX, BACKOFF_MIN, WAITING_DATAGRAMS_MAX};
 use crate::link::Link;
 use crate::outbox::QueuedFrame;

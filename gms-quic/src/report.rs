@@ -14,7 +14,7 @@ use gms_core::{Timestamp, clock};
 use gms_net::counters::Counters;
 use quinn::ConnectionError;
 
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 
 /// Minimum time between warnings, so that a hostile peer can't flood the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);

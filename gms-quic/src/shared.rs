@@ -24,7 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
 use crate::buffered::BufferedBytes;
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::gate::Gate;
 use crate::limits::Limits;
 use crate::link::Link;

@@ -12,7 +12,8 @@ use gms_core::transport::SendFailure;
 use quinn::Connection;
 use tokio::time::timeout;
 
-use crate::end::{self, CloseCode};
+use crate::close_code::CloseCode;
+use crate::end;
 use crate::limits::SINGLE_USE_LASTS;
 use crate::link::Link;
 use crate::outbox::QueuedFrame;

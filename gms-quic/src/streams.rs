@@ -22,7 +22,7 @@ use quinn::{Connection, ConnectionError, ReadError, RecvStream, SendStream, VarI
 use tokio::time::timeout;
 
 use crate::charge::BufferCharge;
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::limits::{CONNECTION_WINDOW, RETIRED_FOR};
 use crate::link::Link;
 use crate::outbox::QueuedFrame;

@@ -14,7 +14,7 @@ use gms_core::view::{Founding, View};
 use tokio::net::UdpSocket;
 use tokio::time::sleep;
 
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::limits::HUSH_MAX;
 use crate::link::Link;
 use crate::members::Members;

@@ -6,7 +6,7 @@
 use gms_net::accounts::Refusal;
 use quinn::{ApplicationClose, Connection, ConnectionError};
 
-use crate::end::CloseCode;
+use crate::close_code::CloseCode;
 use crate::shared::Shared;
 
 /// Closes the connection unless its peer is admitted. The error is the one that the peer sees.

@@ -8,7 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, DropReason, Incoming, Misfit, Outgoing};
 use gms_core::{Timestamp, clock};
@@ -116,6 +116,14 @@ struct Opener {
 }
 
 impl Opener {
+    fn copy(&mut self, message: &[u8]) -> Bytes {
+        if self.chunk.capacity() < message.len() {
+            self.chunk.reserve(CHUNK_BYTES);
+        }
+        self.chunk.extend_from_slice(message);
+        self.chunk.split().freeze()
+    }
+
     //= docs/protocol.md#fd-1
     //= docs/protocol.md#wr-5
     fn take(
@@ -153,23 +161,13 @@ impl Opener {
         counters.datagram_bytes_received.add(received.len());
         let from = canonical(from);
         let opened = shared.datagram_crypto().open(received_at, from, received);
-        let is_refused =
-            || shared.keyless.as_ref().is_some_and(|it| it.check_sender(received_at, from).is_err());
         match opened {
             //= docs/protocol.md#wr-36
-            Opened::Message(_) if is_refused() => drop(DropReason::OtherKey),
+            Opened::Message(_) if !shared.admits_sender(received_at, from) => drop(DropReason::OtherKey),
             Opened::Message(message)
                 if message.len() <= DATAGRAM_BYTES_MAX && iteration.room.datagrams > 0 =>
             {
-                if self.chunk.capacity() < message.len() {
-                    self.chunk.reserve(CHUNK_BYTES);
-                }
-                self.chunk.extend_from_slice(message);
-                iteration.deliver(Incoming::Datagram {
-                    from,
-                    received_at,
-                    bytes: self.chunk.split().freeze(),
-                });
+                iteration.deliver(Incoming::Datagram { from, received_at, bytes: self.copy(message) });
             }
             Opened::Message(message) if message.len() > DATAGRAM_BYTES_MAX => drop(DropReason::Malformed),
             Opened::Message(_) => drop(DropReason::Backlog),

@@ -173,6 +173,11 @@ impl Shared {
         self.mismatches().take_rejection(addr).unwrap_or(failure)
     }
 
+    /// Returns whether the user who sends datagrams from this address may do so.
+    pub(crate) fn admits_sender(&self, now: Timestamp, from: SocketAddr) -> bool {
+        self.keyless.as_ref().is_none_or(|keyless| keyless.check_sender(now, from).is_ok())
+    }
+
     /// Records and logs that `peer` uses a different key.
     pub(crate) fn note_other_key(&self, now: Timestamp, peer: SocketAddr, theirs: Protection) {
         self.mismatches().note_datagram(peer, Misfit::Key);
