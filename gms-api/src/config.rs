@@ -106,7 +106,7 @@ pub struct Config {
     /// Its Unix socket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub socket: Option<String>,
-    /// `--operators`
+    /// `--operators`, or an empty text without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators: Option<String>,
     /// `--tls-key`.

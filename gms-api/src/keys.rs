@@ -40,7 +40,7 @@ pub struct MemberKey {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct KeyDrops {
-    /// Sent with another key, or none.
+    /// Sent with another key or none, or by a user who may not join.
     pub other_key: u64,
     /// Received twice.
     pub replayed: u64,

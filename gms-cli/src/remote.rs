@@ -71,13 +71,14 @@ fn blocking(client: Client) -> Result<Blocking, Failure> {
 /// The package's socket, which takes writes without a secret.
 pub(crate) struct LocalSocket {
     pub(crate) client: Client,
+    timeout: Duration,
 }
 
 impl LocalSocket {
     /// Returns `None` without the package, or if the user has given a secret for the port.
     pub(crate) fn new(timeout: Duration, secret: &Secret) -> Option<Self> {
         let is_wanted = secret.http_secret.is_none() && package::has(package::SOCKET);
-        is_wanted.then(|| Self { client: Client::new(&package_socket()).with_timeout(timeout) })
+        is_wanted.then(|| Self { client: Client::new(&package_socket()).with_timeout(timeout), timeout })
     }
 
     /// Whether the socket and the first address of `port` lead to the same member.
@@ -87,8 +88,8 @@ impl LocalSocket {
             Some(gms_api::internal::peek_view(&first_address.with_timeout(timeout)).await.ok()?.id)
         };
         // The timeout is short, so that a frozen local member can't delay a request to another member.
-        let Some(own) = id(&self.client, LOCAL_TIMEOUT).await else { return false };
-        id(port, ID_TIMEOUT).await == Some(own)
+        let Some(own) = id(&self.client, LOCAL_TIMEOUT.min(self.timeout)).await else { return false };
+        id(port, ID_TIMEOUT.min(self.timeout)).await == Some(own)
     }
 }
 
@@ -135,6 +136,11 @@ fn is_beyond_loopback(at: &str) -> bool {
     !at.starts_with("unix:") && SeedName::parse(host).is_ok_and(|host| !host.is_loopback())
 }
 
+/// Whether the client itself has refused to connect, as to another user's listener. Waiting does not cure that.
+pub(crate) fn names_its_step(error: &Error) -> bool {
+    matches!(&error.kind, ErrorKind::Unreachable(why) if why.kind() == std::io::ErrorKind::Other)
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let at = &error.address;
@@ -145,8 +151,7 @@ impl From<Error> for Failure {
                     "this user may not use {at}: use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
                 )
             }
-            // The client has refused to connect, and names the step itself.
-            ErrorKind::Unreachable(why) if why.kind() == std::io::ErrorKind::Other => error.to_string(),
+            _ if names_its_step(&error) => error.to_string(),
             ErrorKind::Unreachable(why) if is_beyond_loopback(at) && why.kind() == ConnectionRefused => {
                 format!(
                     "no member answers at {at} (connection refused): by default a member's API listens only on loopback, so \

@@ -72,8 +72,8 @@ const BODIES: [&str; 9] = [
 /// The first three are this machine.
 const HOSTS: [&str; 6] =
     ["localhost", "127.0.0.1:7780", "[::1]", "evil.example", "127.0.0.1.evil.example:7780", ""];
-/// The first is right.
 const SECRET: &str = "secret";
+/// The first is right.
 const SECRETS: [&str; 4] = ["Bearer secret", "", "Bearer secreT", "Basic secret"];
 const ORIGINS: [&str; 3] = ["", "origin: http://evil.example\r\n", "origin: null\r\n"];
 const TYPES: [&str; 3] = ["application/json", "text/plain", "application/x-www-form-urlencoded"];

@@ -105,9 +105,13 @@ impl Accounts {
         }
     }
 
-    /// Returns the user's name. It may wait for the account database.
+    /// Returns the user's name. It waits for the account database only the first time.
     pub async fn name(&self, uid: u32) -> Option<String> {
-        self.account(uid).await.name
+        let known = self.look_up(uid).borrow().clone();
+        match known {
+            Some(account) => account.name,
+            None => self.account(uid).await.name,
+        }
     }
 
     /// Returns whether the user is an operator, unless that depends on its groups.

@@ -114,9 +114,15 @@ async fn connect(client: &Client, last: Option<&str>, warnings: Warnings) -> Res
 
 async fn reconnect(client: &Client, last: Option<&str>, warnings: Warnings) -> Events {
     let mut wait = RETRY_FIRST;
+    let mut has_complained = false;
     loop {
-        if let Ok(events) = connect(client, last, warnings).await {
-            return events;
+        match connect(client, last, warnings).await {
+            Ok(events) => return events,
+            Err(error) if remote::names_its_step(&error) && !has_complained => {
+                output::complain(&error.to_string());
+                has_complained = true;
+            }
+            Err(_) => {}
         }
         wait = (wait * 2).min(RETRY_MAX);
         tokio::time::sleep(wait).await;

@@ -21,7 +21,7 @@ fn outcome_of_show(at: &str) -> String {
 }
 
 /// The tests' own user is an operator, but not for a request that it only relays.
-fn post_as_stranger(member: &Member, path: &str, body: &Value) -> (u16, Value) {
+pub(crate) fn post_as_stranger(member: &Member, path: &str, body: &Value) -> (u16, Value) {
     let body = body.to_string();
     let headers = "via: 1.1 proxy\r\ncontent-type: application/json\r\nconnection: close";
     let mut stream = std::net::TcpStream::connect(&member.http).unwrap();

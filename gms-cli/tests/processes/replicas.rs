@@ -84,8 +84,8 @@ fn the_vote_moves_while_the_job_stops() {
 fn only_an_operator_may_bootstrap() {
     let cluster = Cluster::new(2);
     let socket = cluster.dir.file("sock");
-    let member = cluster.replica(1, &[0], &format!("--operators 64999 --socket {socket}"));
-    assert_eq!(member.http("POST /v1/bootstrap", "").0, 403);
+    let member = cluster.replica(1, &[0], &format!("--socket {socket}"));
+    assert_eq!(crate::access::post_as_stranger(&member, "/v1/bootstrap", &json!({})).0, 403);
     // The roll call alone takes longer than this timeout.
     let said = printed(&["bootstrap", "--json", "--timeout", "1s", "--at", &format!("unix:{socket}")]);
     let result: Value = serde_json::from_str(&said).unwrap();

@@ -53,7 +53,7 @@ fn refusal(writes: &Writes, headers: &HeaderMap) -> Option<Problem> {
         Writes::Bearer(secret) if bears(headers, secret) => None,
         Writes::Bearer(_) if sent_secret(headers).is_some() => Some(Problem::new(
             StatusCode::UNAUTHORIZED,
-            "the secret is wrong: use the one that this member was started with (--http-secret)",
+            "the secret is wrong: use the one in this member's --http-secret",
         )),
         Writes::Bearer(_) => Some(Problem::new(
             StatusCode::UNAUTHORIZED,

@@ -33,6 +33,9 @@ impl Pending {
         (it.uid, it.address) = (caller.uid, caller.address.map(|address| address.to_string()));
         let from = it.address.as_ref().map(|address| format!(" at {address}")).unwrap_or_default();
         it.by = match it.uid {
+            Some(uid) if caller.has_secret => {
+                format!("{} with the secret", describe(uid, it.user.as_deref()))
+            }
             Some(uid) => describe(uid, it.user.as_deref()),
             None if caller.has_secret => format!("a holder of the secret{from}"),
             None => format!("a local user{from}"),

@@ -29,7 +29,7 @@ pub(super) async fn output(call: Call<OutputRequest>) -> Result<RunOutput, Probl
     }
     // A supervisor passes the output of a run that failed on another host to `--on-failure`.
     let party = caller.party(&call.app).await;
-    if caller.uid.is_some() && runs.has_candidate(&call.name, &party, caller.pid) {
+    if caller.pid.is_some_and(|pid| runs.has_candidate(&call.name, &party, pid)) {
         let kept = runs.output(&call.name, &request).await?;
         // The name may have been another party's job.
         if kept.run.claimant == Some(party.code()) {

@@ -55,9 +55,9 @@ impl RunKeeper {
         pid: Option<i32>,
     ) -> Result<Registration, Problem> {
         // Ask other members about a lock only if a job has the same name, which is rare.
-        let is_plain_lock = is_lock && !self.control.view().is_some_and(|view| view.is_job(name));
+        let is_plain_lock = || is_lock && !self.control.view().is_some_and(|view| view.is_job(name));
         if party != Party::Operator
-            && !is_plain_lock
+            && !is_plain_lock()
             && let Some(owner) = self.owner(name).await?.filter(|owner| party.yields_to(owner))
         {
             return Err(foreign_job_error(name, &owner));
@@ -80,7 +80,7 @@ impl RunKeeper {
     }
 
     /// Whether this process of `party` is a candidate for the job.
-    pub(crate) fn has_candidate(&self, name: &str, party: &Party, pid: Option<i32>) -> bool {
+    pub(crate) fn has_candidate(&self, name: &str, party: &Party, pid: i32) -> bool {
         self.register.has_candidate(name, party, pid)
     }
 
@@ -155,8 +155,8 @@ impl RunKeeper {
         // The token of the last view for which all members have answered.
         let mut compared = None;
         loop {
-            let pause = if self.register.is_empty() { Duration::MAX } else { LOOK_EVERY };
-            if tokio::time::timeout(pause, self.register.news.notified()).await.is_ok() {
+            self.register.occupied().await;
+            if tokio::time::timeout(LOOK_EVERY, self.register.news.notified()).await.is_ok() {
                 compared = None;
             }
             let Some(view) = self.control.view().filter(|view| Some(view.token()) != compared) else {

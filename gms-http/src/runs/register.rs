@@ -77,6 +77,7 @@ pub(super) struct Register {
     names: Mutex<Names>,
     /// A name has a new owner, which the other members must hear of.
     pub(super) news: Notify,
+    added: Notify,
 }
 
 #[derive(Default)]
@@ -160,7 +161,6 @@ impl Register {
         names.last_number += 1;
         let number = names.last_number;
         let (_evict_on_drop, evicted) = oneshot::channel();
-        let was_empty = names.all.is_empty();
         let entry = names.all.entry(key(name).into()).or_default();
         if let Some(owner) = entry.owner().filter(|owner| party.yields_to(owner)) {
             return Err(owner.clone());
@@ -170,10 +170,8 @@ impl Register {
             entry.evict_below(name, &party);
             entry.told.clear();
             self.news.notify_one();
-        } else if was_empty && party != Party::Operator {
-            // A member's own job may take the name of this lock.
-            self.news.notify_one();
         }
+        self.added.notify_one();
         let claims = if is_lock { &mut entry.locks } else { &mut entry.jobs };
         claims.insert(number, Claimant { party, pid, _evict_on_drop });
         Ok(Registration { register: Arc::clone(self), key: key(name).into(), number, evicted })
@@ -183,13 +181,16 @@ impl Register {
         self.lock().all.get(key(name))?.owner().cloned()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.lock().all.is_empty()
+    /// Waits until any claim is registered.
+    pub(super) async fn occupied(&self) {
+        while self.lock().all.is_empty() {
+            self.added.notified().await;
+        }
     }
 
-    /// Whether this process of `party` is a candidate for the job. At the port, all its processes count as one.
-    pub(super) fn has_candidate(&self, name: &str, party: &Party, pid: Option<i32>) -> bool {
-        let is_it = |claimant: &Claimant| claimant.party == *party && claimant.pid == pid;
+    /// Whether this process of `party` is a candidate for the job.
+    pub(super) fn has_candidate(&self, name: &str, party: &Party, pid: i32) -> bool {
+        let is_it = |claimant: &Claimant| claimant.party == *party && claimant.pid == Some(pid);
         self.lock().all.get(key(name)).is_some_and(|name| name.jobs.values().any(is_it))
     }
 

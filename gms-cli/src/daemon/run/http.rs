@@ -145,7 +145,7 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
         config.http = Some(addr.to_string());
     }
     config.socket = file(&args.outside.socket);
-    config.operators = operators::named(&args.outside).map(Into::into);
+    config.operators = Some(operators::named(&args.outside).unwrap_or_default().into());
     config.key = file(&args.key);
     config.tls_cert = file(&args.quic.tls_cert);
     config.tls_key = file(&args.quic.tls_key);

@@ -50,27 +50,18 @@ impl Member {
         withhold_settings(&mut command);
         let join: Vec<String> = seeds.iter().map(|port| local(*port)).collect();
         command
-            .args([
-                "run",
-                "--cluster",
-                "demo",
-                "--json",
-                "--log",
-                "warn",
-                "--exit-with-stdin",
-                "--http",
-                &local(0),
-            ])
+            .args(["run", "--cluster", "demo", "--json", "--log", "warn", "--exit-with-stdin"])
+            .args(["--http", &local(0)])
             .args(["--name", &name, "--join", &join.join(",")])
             // Port 0 lets the system choose.
-            // The demo has nothing to protect, and must also run where the kernel names no users.
-            .arg("--insecure")
             .args(["--bind", &local(seeds.get(n).copied().unwrap_or(0))])
             .args(["--member-timeout", &humantime::format_duration(plan.member_timeout).to_string()])
             .args(["--transport", plan.transport.into()])
             .arg("--trace")
             .arg(&trace)
             .args(plan.key.iter().flat_map(|file| ["--key".as_ref(), file.as_os_str()]))
+            // The demo has nothing to protect, and must also run where the kernel names no users.
+            .args(plan.key.is_none().then_some("--insecure"))
             .args(["--ballast", &format!("{}MiB", plan.ballast / (1024 * 1024))])
             .args(plan.no_sentinel.then_some("--no-sentinel"))
             .args(

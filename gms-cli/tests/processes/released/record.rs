@@ -8,8 +8,8 @@ use regex::Regex;
 
 use super::*;
 
-/// Paths of recorded fields that may be missing. The README of the records gives the reasons.
-const RETIRED_FIELDS: [&str; 1] = [".http_token"];
+/// Recorded fields and defaults that may be missing. The README of the records gives the reasons.
+const RETIRED: [&str; 2] = [".http_token", "--operators(default=everyone)"];
 
 /// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
 #[derive(Default)]
@@ -127,7 +127,7 @@ impl Record {
 }
 
 fn is_retired(fact: &str) -> bool {
-    let mut rests = RETIRED_FIELDS.iter().filter_map(|path| fact.strip_prefix(path));
+    let mut rests = RETIRED.iter().filter_map(|path| fact.strip_prefix(path));
     rests.any(|rest| rest.is_empty() || rest.starts_with([':', '.']))
 }
 
