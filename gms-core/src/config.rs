@@ -263,11 +263,11 @@ pub struct Config {
     /// receiver separately. The runtime sets this to suit the transport.
     #[doc(alias = "stagger")]
     pub take_turns: bool,
-    /// Whether `seeds` may start its first cluster with fewer than three entries.
+    /// Whether `seeds` may start its first cluster with fewer than three entries. Default: no.
     ///
-    /// By default it may only if the member and all seeds are on loopback. Elsewhere, a short list
-    /// is more often a mistake, which would start a second cluster.
-    pub allows_few_voters: Option<bool>,
+    /// A short list is often a mistake, which would start a second cluster. If the member and all
+    /// seeds are on loopback, it needs no such permission.
+    pub allows_few_voters: bool,
 }
 
 impl Config {
@@ -281,15 +281,14 @@ impl Config {
             join_timeout: None,
             leave_timeout: None,
             take_turns: true,
-            allows_few_voters: None,
+            allows_few_voters: false,
         }
     }
 
-    /// Whether a short list may start a cluster, for a member at this address.
+    /// Whether a member at this address and all its seeds are on loopback.
     //= docs/protocol.md#st-25
-    pub(crate) fn allows_few_voters_at(&self, own: SocketAddr) -> bool {
-        let is_local = || own.ip().is_loopback() && self.seeds.names().iter().all(SeedName::is_loopback);
-        self.allows_few_voters.unwrap_or_else(is_local)
+    pub(crate) fn is_local(&self, own: SocketAddr) -> bool {
+        own.ip().is_loopback() && self.seeds.names().iter().all(SeedName::is_loopback)
     }
 
     /// Like [`validate`](Self::validate), but lets a member that stores its list name a seat that

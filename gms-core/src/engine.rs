@@ -46,7 +46,8 @@ use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::node::Node;
 use crate::node::replica::Replica;
-use crate::seeds::{SeedList, SeedName, founders};
+use crate::seeds::founders::Founders;
+use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::TOKEN_HEADROOM;
 use crate::snapshot::durable::Storage;
 use crate::time::Timestamp;
@@ -104,6 +105,8 @@ pub struct Setup {
     pub replica: Option<ReplicaSetup>,
     /// Whether a member with fixed seeds refuses every seat.
     pub(crate) never_votes: bool,
+    /// Whether no other host can take part, if the driver knows that better than `endpoint` shows.
+    pub(crate) is_local: Option<bool>,
     /// Whether the driver writes as with `stores_seeds`, but to a disk on which no peer may rely.
     pub has_default_dir: bool,
     /// How many callers have announced a shutdown, and have not cancelled it.
@@ -150,6 +153,7 @@ impl Setup {
             is_multiplexed: false,
             replica: None,
             never_votes: false,
+            is_local: None,
             has_default_dir: false,
             shutdowns: 0,
             access: None,
@@ -190,14 +194,21 @@ impl Setup {
         self.stores_seeds || self.has_default_dir
     }
 
+    fn is_local(&self) -> bool {
+        self.is_local.unwrap_or_else(|| self.config.is_local(self.endpoint.addr))
+    }
+
+    /// Returns who must take part in founding a cluster with the configured list, while that is new.
+    pub(crate) fn founders(&self) -> Founders {
+        Founders::of_new_list(self.config.seeds.len(), self.config.allows_few_voters || self.is_local())
+    }
+
     /// Drops what a start must not take from a default directory.
     //= docs/protocol.md#st-27
     fn limit_default_dir(&mut self) -> Result<(), SetupError> {
         // It only shows that the list of `--join` has worked, and never confirms a short one.
-        let join = &self.config.seeds;
-        let is_allowed =
-            join.len() >= founders::ENTRIES_MIN || self.config.allows_few_voters_at(self.endpoint.addr);
-        self.stored_seeds.take_if(|list| !is_allowed || !list.has_names_of(join));
+        let is_too_short = self.founders() == Founders::None;
+        self.stored_seeds.take_if(|list| is_too_short || !list.has_names_of(&self.config.seeds));
         if let Some(snapshot) = &mut self.stored_memo {
             // A flag from a trial must not outlive its removal. The grace period stays.
             snapshot.timing = self.config.timing.resolve().map_err(SetupError::Config)?;
@@ -320,6 +331,7 @@ impl Engine {
         (node.members_max, node.last_snapshot) = (setup.members_max, snapshot);
         (node.needs_handshakes, node.is_multiplexed) = (setup.needs_handshakes, setup.is_multiplexed);
         node.set_turn_key(setup.turn_key);
+        node.set_local(setup.is_local());
         if setup.never_votes {
             node.refuse_seats();
         }

@@ -180,6 +180,13 @@ impl Node {
         }
     }
 
+    /// Says whether no other host can take part. Call it before the first input.
+    pub(crate) fn set_local(&mut self, is_local: bool) {
+        if let Phase::Joining(joining) = &mut self.phase {
+            joining.joiner.seeds.is_local = is_local;
+        }
+    }
+
     /// Takes over what the `previous` node knew of other clusters, and the pace of the last cluster's
     /// `timing`. Call it before the first input.
     pub(crate) fn resume_discovery(&mut self, previous: &Self, timing: &Timing) {

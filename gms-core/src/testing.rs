@@ -98,7 +98,7 @@ pub(crate) fn seated(n: u8) -> Member {
 
 /// The settings of a member that may found a cluster alone.
 pub(crate) fn lone_config() -> Config {
-    Config { allows_few_voters: Some(true), ..Config::new("test") }
+    Config { allows_few_voters: true, ..Config::new("test") }
 }
 
 /// The seed list of test members 0 to `n`.

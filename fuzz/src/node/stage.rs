@@ -118,7 +118,7 @@ impl<'a> Stage<'a> {
         let size = 2 + usize::from(place) % (cast::MEMBERS - 1);
         let seats = if how % 4 == 0 { 0 } else { size.min(SEATS_MAX) };
         let mut config = Config::new(cast::CLUSTER_NAME);
-        config.allows_few_voters = Some(true);
+        config.allows_few_voters = true;
         config.timing = TimingOverrides { member_timeout: Some(t), ..TimingOverrides::default() };
         config.seeds = cast::seeds(seats);
         // Some peers are always in a cluster, so only a list that has worked can found one.

@@ -103,7 +103,8 @@ impl Joining {
         let mut seeds = SeedTable::new(me, &config.cluster_name, &list, config.seat.clone());
         if !is_replica {
             seeds.keep_polling(&config.seeds);
-            seeds.allows_few_voters = config.allows_few_voters_at(me.endpoint.addr);
+            seeds.allows_few_voters = config.allows_few_voters;
+            seeds.is_local = config.is_local(me.endpoint.addr);
         }
         seeds.restart_polling(now);
         let poll_interval_max = POLL_INTERVAL_MAX.min(timing.member_timeout);

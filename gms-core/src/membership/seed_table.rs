@@ -86,8 +86,10 @@ pub(crate) struct SeedTable {
     list: SeedList,
     /// In the order of the list.
     seeds: Vec<Seed>,
-    /// Whether a list of one or two entries may found its first cluster.
+    /// Whether the user has confirmed that a list of one or two entries names all voters.
     pub(crate) allows_few_voters: bool,
+    /// Whether no other host can take part, as on loopback. No founder can then be another cluster's voter.
+    pub(crate) is_local: bool,
     /// Whether this process has entered its view without knowing that the list has worked.
     pub(crate) had_new_list: bool,
     /// Whether this process runs on loopback without `--join`. Any caller is then left over from a trial.
@@ -131,6 +133,7 @@ impl SeedTable {
             list: list.clone(),
             seeds: Vec::new(),
             allows_few_voters: false,
+            is_local: false,
             had_new_list: false,
             ignores_callers: false,
             configured: None,

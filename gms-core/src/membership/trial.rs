@@ -6,6 +6,7 @@
 
 use crate::facts::Facts;
 use crate::member::MemberId;
+use crate::seeds::founders::ENTRIES_MIN;
 use crate::view::View;
 
 use super::seed_table::SeedTable;
@@ -18,7 +19,11 @@ pub(crate) struct Trial {
 
 impl Trial {
     /// Returns `None` for a later view, and for one that a majority has founded. Its list is then not new.
-    pub(crate) fn of(view: &View) -> Option<Self> {
+    pub(crate) fn of(view: &View, seeds: &SeedTable) -> Option<Self> {
+        // A local cluster may lose a member at once, as in the demo. One of two voters has no majority anyway.
+        if !seeds.had_new_list || seeds.is_local || view.seats() < ENTRIES_MIN {
+            return None;
+        }
         let founders = view.voters_by_seat().map(|voter| Some(voter?.id)).collect::<Option<_>>()?;
         (view.number() == 1).then_some(Self { founders })
     }

@@ -137,9 +137,7 @@ impl InView {
         let Joiner { me, mut past, clock, mut seeds, .. } = joiner;
         seeds.withholds_seat = false;
         seeds.had_new_list = seeds.is_list_new();
-        // A cluster on loopback may lose a member at once, as in the demo. One of two voters has no majority anyway.
-        let is_on_trial = seeds.had_new_list && !seeds.allows_few_voters;
-        let trial = is_on_trial.then(|| Trial::of(&first.view)).flatten();
+        let trial = Trial::of(&first.view, &seeds);
         if me.stores_seeds() {
             past.seeds = Some(seeds.list().clone());
         }

@@ -39,9 +39,11 @@ fn configured_member_of_three(me: u8, mut config: Config) -> (Node, View) {
 fn joiner(me: u8, config: &mut Config) -> Node {
     config.timing.member_timeout = Some(Duration::from_secs(1));
     config.seeds = seeds_of(3);
+    let mut node =
+        Node::new(config.clone(), member(me), Past::default(), 1, at(1_000)).expect("a valid configuration");
     // As on loopback, the cluster goes on if a founder falls silent at once.
-    config.allows_few_voters = Some(true);
-    Node::new(config.clone(), member(me), Past::default(), 1, at(1_000)).expect("a valid configuration")
+    node.set_local(true);
+    node
 }
 
 fn whole(view: &View) -> FrameBody {
@@ -196,6 +198,24 @@ fn a_restart_of_the_seeds_is_no_removal() {
     let excluded = Event::Excluded { view: view.id(), cause: ExclusionCause::MajorityRestarted };
     let end = [excluded, Event::Stopped { reason: StopReason::LetGo }].map(Output::Event);
     assert!(outputs.ends_with(&end), "{outputs:?}");
+}
+
+/// Returns why a founder of three gives up within a second, while its peers are silent.
+fn end_among_silent_founders(is_local: bool, allows_few_voters: bool) -> Option<ExclusionCause> {
+    let mut node = joiner(0, &mut Config { allows_few_voters, ..Config::new("test") });
+    node.set_local(is_local);
+    let view = first_view(CLUSTER, 3, timing());
+    node.handle_input(at(1_000), frame(1, 0, &view, 1, whole(&view)));
+    node.handle_input(at(1_000), acking(1, 0, &view, 1));
+    let mut outputs = run(&mut node, 2_000).into_iter().map(|(_, output)| output);
+    outputs.find_map(pick!(Output::Event(Event::Excluded { cause, .. }) => cause))
+}
+
+#[test]
+//= docs/protocol.md#st-25
+fn only_a_local_cluster_survives_a_silent_founder() {
+    assert_eq!(end_among_silent_founders(true, false), None);
+    assert_ne!(end_among_silent_founders(false, true), None, "that setting only allows a short list");
 }
 
 #[test]

@@ -281,7 +281,8 @@ impl Builder {
     pub(crate) fn short_join(&self, bound: SocketAddr) -> Option<usize> {
         let (Setup { config, replica, never_votes, .. }, _) = self.complete_setup().ok()?;
         let has_worked = !matches!(self.stored_seeds(), Ok(None));
-        let founders = Founders::of_new_list(config.seeds.len(), config.allows_few_voters_at(bound));
+        let founders =
+            Founders::of_new_list(config.seeds.len(), config.allows_few_voters || config.is_local(bound));
         let waits = replica.is_none() && !never_votes && !has_worked && founders == Founders::None;
         waits.then_some(config.seeds.len())
     }
@@ -495,8 +496,7 @@ impl Builder {
             let resolve = |names: &[SeedName]| resolve::resolve_once(names, &lookup, last_of);
             self.check_join(dir, &configured, setup.endpoint.addr, resolve)?;
         }
-        setup.config.allows_few_voters =
-            Some(setup.config.allows_few_voters_at(bound.addr) || transport.is_in_memory());
+        setup.is_local = Some(setup.config.is_local(bound.addr) || transport.is_in_memory());
         let state_dir = self.load_state(state_dir, bound.addr, &mut setup);
         let tokens = self.token_file.map(open_token_file).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
@@ -584,7 +584,7 @@ impl Builder {
                     if usize::from(voters) != seeds.len().max(1) {
                         return Err(ConfigError::VotersOfJoin(voters).into());
                     }
-                    config.allows_few_voters = Some(true);
+                    config.allows_few_voters = true;
                 }
                 if setup.never_votes && (seeds.is_empty() || config.seat.is_some()) {
                     return Err(ConfigError::SeedWithoutVote.into());

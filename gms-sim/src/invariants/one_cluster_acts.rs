@@ -78,8 +78,7 @@ impl OneClusterActs {
         if !self.founded.insert(view.cluster()) {
             return;
         }
-        let is_meant =
-            view.seeds().len() >= 3 || process.engine.setup().config.allows_few_voters == Some(true);
+        let is_meant = view.seeds().len() >= 3 || process.engine.setup().config.allows_few_voters;
         if is_meant
             && !view.seeds().names().iter().any(is_personal)
             && view.holders().all(|voter| voter.is_some())

@@ -175,7 +175,7 @@ impl Observer for NamesTheDanger {
             look.processes.iter().filter(|it| it.may_act(look.now) && look.now >= it.started_at + t / 4);
         for member in members {
             let (host, join, voters) = (member.host, member.join(), by_address(member.node().seeds()));
-            let is_allowed = join.len() >= 3 || member.engine.setup().config.allows_few_voters == Some(true);
+            let is_allowed = join.len() >= 3 || member.engine.setup().config.allows_few_voters;
             let could_found = is_allowed && names_host(&join, host) && !join.is_near(&voters);
             let is_dangerous = could_found && !member.engine.setup().stores_seeds;
             let warnings = member.engine.warnings(member.clock.local(look.now));

@@ -278,7 +278,7 @@ impl World {
             || is_neighbour
             || setup.replica.is_some()
             || by_address(&setup.config.seeds).has_names_of(&self.truth.seeds);
-        setup.config.allows_few_voters.get_or_insert(is_meant && setup.config.seeds.len() < 3);
+        setup.config.allows_few_voters = is_meant && setup.config.seeds.len() < 3;
         let default_dir = self.installations.get_mut(&host).and_then(|it| it.default_dir.as_mut());
         if let Some(dir) = default_dir.filter(|_| !setup.stores_seeds && setup.replica.is_none()) {
             dir.open(&mut setup);

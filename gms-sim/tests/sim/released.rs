@@ -46,7 +46,7 @@ impl Nodes {
         let host = self.all.len();
         let mut config = Config::new("test");
         config.seeds = seed_list(seeds);
-        config.allows_few_voters = Some(seeds.is_empty());
+        config.allows_few_voters = seeds.is_empty();
         let id = MemberId::from_bytes([host as u8 + 1; 16]);
         let mut me = Member::new(id, format!("m{host}"), Endpoint::single(address(host, 0)));
         change(&mut me);

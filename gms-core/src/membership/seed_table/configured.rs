@@ -114,7 +114,7 @@ impl SeedTable {
     //= docs/protocol.md#st-23
     pub(crate) fn join_warning(&self) -> Option<Warning> {
         let join = self.configured.as_ref().filter(|_| !self.has_directory)?;
-        let is_allowed = self.has_long_join() || self.allows_few_voters;
+        let is_allowed = self.has_long_join() || self.may_be_few();
         let could_found = is_allowed && self.is_in_own_join() && !self.is_near_join(&self.list);
         could_found.then(|| Warning::DistantJoin { join: join.clone(), voters: self.list.clone() })
     }

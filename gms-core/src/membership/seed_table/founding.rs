@@ -27,7 +27,12 @@ impl SeedTable {
         }
         planted!(MajoritiesFoundNewLists => if self.list.len() >= ENTRIES_MIN { return Founders::Majority });
         planted!(ShortListsFound => return Founders::All);
-        Founders::of_new_list(self.list.len(), self.allows_few_voters)
+        Founders::of_new_list(self.list.len(), self.may_be_few())
+    }
+
+    /// Whether a new list of one or two entries may found a cluster.
+    pub(super) const fn may_be_few(&self) -> bool {
+        self.allows_few_voters || self.is_local
     }
 
     /// Whether this many seeds, this process included, may found a cluster.
@@ -39,7 +44,7 @@ impl SeedTable {
     //= docs/protocol.md#st-23
     pub(crate) fn few_voters_warning(&self) -> Option<Warning> {
         let is_short = self.personal.is_none() && self.list.len() < ENTRIES_MIN;
-        let would_wait = !self.has_directory && !self.allows_few_voters;
+        let would_wait = !self.has_directory && !self.may_be_few();
         (is_short && would_wait && self.own_seat().is_some())
             .then(|| Warning::FewVoters { voters: self.list.clone() })
     }

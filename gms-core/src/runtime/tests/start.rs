@@ -97,7 +97,7 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
 //= docs/protocol.md#st-10
 async fn an_early_founding_knows_the_time() {
     let mut config = Config::new("c");
-    config.allows_few_voters = Some(true);
+    config.allows_few_voters = true;
     config.seeds = SeedList::new([SeedName::parse("host").unwrap()]).unwrap();
     let mut resolver = Resolver::new(LocalAddresses::at(addr(0)), Arc::new(|_, _| Ok(vec![addr(0)])));
     // The name resolves before the loop's first turn, as it may on a busy host.
