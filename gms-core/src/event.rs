@@ -129,9 +129,10 @@ pub enum ExclusionCause {
     /// A later view lacks the member, and it missed the change that says why. Also follows
     /// [`Event::AddressChanged`].
     Unknown,
-    /// Too many seeds restarted: the remaining ones can't form a majority. Or a first start has lost a founder.
+    /// Too many seeds restarted: the remaining ones can't form a majority.
     MajorityRestarted,
     /// A majority of the seeds is up again, but too few of them are still in this member's view.
+    /// Also ends a first start that lacks a founder.
     MajorityElsewhere,
     /// The seeds have formed another working cluster.
     OtherCluster,

@@ -196,10 +196,8 @@ fn quorum(how: &str, seeds: &QuorumChange) -> String {
 /// Says why a member is out of its cluster, where no evidence or operator does.
 pub const fn excluded(cause: &ExclusionCause) -> &'static str {
     match cause {
-        ExclusionCause::MajorityRestarted => {
-            "too many voters have restarted or gone, so this cluster can't go on"
-        }
-        ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
+        ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
+        ExclusionCause::MajorityElsewhere => "this cluster lacks voters that it needs, so it starts over",
         ExclusionCause::OtherCluster => "it gave this cluster up for another",
         ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",

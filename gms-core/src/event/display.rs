@@ -131,10 +131,8 @@ fn excluded(cause: &ExclusionCause) -> String {
         ExclusionCause::Expelled { reason, by } => {
             return format!("an operator at {by} removed this member ({reason})");
         }
-        ExclusionCause::MajorityRestarted => {
-            "too many voters have restarted or gone, so this cluster can't go on"
-        }
-        ExclusionCause::MajorityElsewhere => "most voters are up, but not in this cluster",
+        ExclusionCause::MajorityRestarted => "most voters have restarted, so this cluster can't go on",
+        ExclusionCause::MajorityElsewhere => "this cluster lacks voters that it needs, so it starts over",
         ExclusionCause::OtherCluster => return "this member gives its cluster up for another".into(),
         ExclusionCause::SeatTaken => "another process answers in this voter's place",
         ExclusionCause::Recovered => "a new cluster starts without the lost voters",

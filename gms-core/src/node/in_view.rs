@@ -328,7 +328,7 @@ impl InView {
         let alone_for = self.quorum_state.alone_for(self.facts.now);
         let reason = abandon::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
         let has_failed = self.trial.as_ref().is_some_and(|trial| trial.has_failed(&self.facts, &self.seeds));
-        let reason = reason.or_else(|| has_failed.then_some(ExclusionCause::MajorityRestarted));
+        let reason = reason.or_else(|| has_failed.then_some(ExclusionCause::MajorityElsewhere));
         if let Some(cause) = reason {
             self.end.get_or_insert_with(|| End::Excluded(self.facts.view.id(), cause));
         }

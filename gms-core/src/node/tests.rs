@@ -219,6 +219,11 @@ fn only_a_local_cluster_survives_a_silent_founder() {
 }
 
 #[test]
+fn a_failed_first_start_blames_no_restart() {
+    assert_eq!(end_among_silent_founders(false, false), Some(ExclusionCause::MajorityElsewhere));
+}
+
+#[test]
 //= docs/protocol.md#vw-11
 fn a_joiner_ignores_answers_to_another_incarnation() {
     let view = first_view(CLUSTER, 3, timing());
