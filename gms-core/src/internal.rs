@@ -137,10 +137,14 @@ pub fn state_home(builder: crate::Builder, folder: std::path::PathBuf) -> crate:
     builder.state_home(folder)
 }
 
-/// Says why a voter with these settings, bound to `bound`, would found no cluster, if its list is too short.
+/// Returns who must take part in founding a cluster, by the settings and the disk of a voter bound to `bound`.
+///
+/// # Errors
+///
+/// Says what to do if its list is too short to found one.
 #[cfg(feature = "runtime")]
-pub fn short_join(builder: &crate::Builder, bound: std::net::SocketAddr) -> Option<Advice> {
-    builder.short_join(bound).map(crate::event::causes::founding::few_voters)
+pub fn founders(builder: &crate::Builder, bound: std::net::SocketAddr) -> Result<Founders, Advice> {
+    builder.founders(bound)
 }
 
 /// Returns `list` as a view with this token would have decided it.

@@ -36,6 +36,13 @@ def stay_out(site: Site, *hosts: int) -> None:
     site.lab.wait_outside([site.on(it) for it in hosts])
 
 
+def doctor_of_first_host(site: Site) -> str:
+    flags = f"--join {site.lab.join} --cluster shop {site.lab.security}"
+    command = f"nsenter --net=netns/h1 {site.gms.format('h1')} doctor --name h1 {flags}"
+    printed = subprocess.run(command.split(), capture_output=True, text=True, check=False).stdout
+    return " ".join(printed.split())
+
+
 def lone_host(site: Site) -> None:
     """New hosts list only themselves, or nobody. The first step that they give lets them join."""
     begin(site)
@@ -146,6 +153,7 @@ def power_cut(site: Site) -> None:
     sh(f"gms jobs pause tick {at}")
     site.lab.holds("time for the disks", lambda: True, T)
     site.lab.kill(*site.lab.live)
+    assert "as soon as 2 are up" in (report := doctor_of_first_host(site)), report
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
     site.gms = f"env LD_PRELOAD={library} FAKETIME=-1h DONT_FAKE_MONOTONIC=1 {WITH_HOME}"
     site.start((1, 2), VOTERS)
@@ -159,10 +167,7 @@ def lost_voter(site: Site) -> None:
     site.start((1, 2), VOTERS)
     site.wait_for_words("a first start needs all", (1, 2))
     site.wait_for_words("gms recover", (1, 2))
-    flags = f"--join {site.lab.join} --cluster shop {site.lab.security}"
-    command = f"nsenter --net=netns/h1 gms doctor --name h1 {flags}"
-    printed = subprocess.run(command.split(), capture_output=True, text=True, check=False).stdout
-    assert "gms recover" in " ".join(printed.split()), printed
+    assert "gms recover" in (report := doctor_of_first_host(site)), report
     assert "--lost 10.0.0.3" in sh(f"gms recover {site.on(1).at}")
     sh(f"gms recover --lost 10.0.0.3 {site.on(1).at}")
     site.lab.owner()

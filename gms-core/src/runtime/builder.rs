@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
+use crate::event::causes::{Advice, founding};
 use crate::followers::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::member::{Endpoint, MemberId, is_name};
 use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
@@ -277,14 +278,21 @@ impl Builder {
         self.in_state_dir(state_dir::read).map(Option::flatten)
     }
 
-    /// Returns the length of the seed list, if that is too short for a member bound to `bound` to found a cluster.
-    pub(crate) fn short_join(&self, bound: SocketAddr) -> Option<usize> {
-        let (Setup { config, replica, never_votes, .. }, _) = self.complete_setup().ok()?;
-        let has_worked = !matches!(self.stored_seeds(), Ok(None));
-        let founders =
-            Founders::of_new_list(config.seeds.len(), config.allows_few_voters || config.is_local(bound));
-        let waits = replica.is_none() && !never_votes && !has_worked && founders == Founders::None;
-        waits.then_some(config.seeds.len())
+    /// Returns who must take part in founding a cluster, by the settings and the disk of a member bound to `bound`.
+    pub(crate) fn founders(&self, bound: SocketAddr) -> Result<Founders, Advice> {
+        if !matches!(self.stored_seeds(), Ok(None)) {
+            return Ok(Founders::Majority);
+        }
+        let Ok((mut setup, _)) = self.complete_setup() else { return Ok(Founders::All) };
+        setup.is_local = Some(setup.config.is_local(bound));
+        let join = &setup.config.seeds;
+        if setup.founders() == Founders::None && setup.replica.is_none() && !setup.never_votes {
+            return Err(founding::few_voters(join.len()));
+        }
+        let read = |dir: PathBuf| state_dir::read(&dir, &setup.config.cluster_name, false).ok()?;
+        let has_worked =
+            self.default_dir(&setup, bound).and_then(read).is_some_and(|it| it.has_names_of(join));
+        Ok(if has_worked { Founders::Majority } else { Founders::All })
     }
 
     fn in_state_dir<T>(
@@ -546,21 +554,24 @@ impl Builder {
         bound: SocketAddr,
         setup: &mut Setup,
     ) -> Option<StateDir> {
-        // The advertised address would not do: it is loopback too while a host has no network yet.
-        let wants_default = state_dir.is_none() && !bound.ip().is_loopback();
-        let dir = if wants_default { self.open_default_dir(setup) } else { state_dir }?;
-        setup.has_default_dir = wants_default;
+        let dir = match self.default_dir(setup, bound) {
+            Some(path) => state_dir::default::open(&path, &setup.config.cluster_name)?,
+            None => state_dir?,
+        };
+        setup.has_default_dir = self.state_dir.is_none();
         setup.stored_seeds.clone_from(&dir.stored);
         setup.stored_memo.clone_from(&dir.snapshot);
         Some(dir)
     }
 
-    fn open_default_dir(&self, setup: &Setup) -> Option<StateDir> {
+    /// Returns the default directory of a member bound to `bound`, if it has one.
+    fn default_dir(&self, setup: &Setup, bound: SocketAddr) -> Option<PathBuf> {
+        // The advertised address would not do: it is loopback too while a host has no network yet.
         // A replica's name changes with each start, and its rules count on real directories.
-        if setup.replica.is_some() {
+        if self.state_dir.is_some() || bound.ip().is_loopback() || setup.replica.is_some() {
             return None;
         }
-        state_dir::default::open(self.state_home.as_ref()?, &setup.config, setup.name.as_ref()?)
+        Some(state_dir::default::path(self.state_home.as_ref()?, &setup.config, setup.name.as_ref()?))
     }
 
     /// Parses and validates the settings. The result still has the placeholder address. Also returns

@@ -1,10 +1,11 @@
 //! Validates the flags of `gms run`, and turns them into the library's [`Builder`] for a member.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
-use gms_core::internal::Advice;
+use gms_core::internal::{Advice, Founders, founders};
 use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
@@ -135,7 +136,12 @@ fn state_home() -> Option<PathBuf> {
 /// Says why a voter with these flags would found no cluster, if its `--join` is too short.
 pub(super) async fn short_join(args: &RunArgs) -> Option<Advice> {
     let bound = binding::choose(args).await.ok()?;
-    gms_core::internal::short_join(&builder(args).ok()?, bound)
+    founders(&builder(args).ok()?, bound).err()
+}
+
+/// Whether the disk of a member bound to `bound` shows that its list of voters has worked.
+pub(super) fn has_worked(args: &RunArgs, bound: SocketAddr) -> bool {
+    builder(args).is_ok_and(|builder| matches!(founders(&builder, bound), Ok(Founders::Majority)))
 }
 
 /// The flags with the seeds that a member would use: those in its state directory, if there are any.

@@ -7,19 +7,22 @@
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::config::Config;
 
 use super::StateDir;
 
-/// Opens the directory below `home` for this cluster, member and `--join`. An edited `--join` gets another.
-//= docs/protocol.md#st-27
-pub(in crate::runtime) fn open(home: &Path, config: &Config, member: &str) -> Option<StateDir> {
+/// Returns the directory below `home` for this cluster, member and `--join`. An edited `--join` gets another.
+pub(in crate::runtime) fn path(home: &Path, config: &Config, member: &str) -> PathBuf {
     let Config { cluster_name, seeds, .. } = config;
     let key = blake3::hash(format!("{cluster_name}\n{member}\n{seeds}").as_bytes());
-    let dir = home.join(&key.to_hex()[..16]);
-    let opened = create_private(&dir).and_then(|()| StateDir::open(&dir, cluster_name, false));
+    home.join(&key.to_hex()[..16])
+}
+
+//= docs/protocol.md#st-27
+pub(in crate::runtime) fn open(dir: &Path, cluster: &str) -> Option<StateDir> {
+    let opened = create_private(dir).and_then(|()| StateDir::open(dir, cluster, false));
     let dir = dir.display();
     match &opened {
         Ok(_) => tracing::debug!(target: "gms::stored_seeds", "this member keeps its state in {dir}"),
@@ -57,8 +60,8 @@ mod tests {
     fn each_join_has_a_private_directory() {
         let home = tempfile::tempdir().unwrap();
         let home = &home.path().join("gms");
-        let open =
-            |seeds| open(home, &Config { seeds: seeds_of(seeds), ..Config::new("shop") }, "m1").is_some();
+        let path = |seeds| path(home, &Config { seeds: seeds_of(seeds), ..Config::new("shop") }, "m1");
+        let open = |seeds| open(&path(seeds), "shop").is_some();
         assert_eq!([open(3), open(3), open(5)], [true; 3]);
         let dirs: Vec<_> = fs::read_dir(home).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert_eq!(dirs.len(), 2);

@@ -170,7 +170,7 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
     let shows_member = |it: &Heard| it.info.is_some() || matches!(it.failure, Some(SendFailure::Misfit(_)));
     let finds_nobody = heard.len() == seeds.len() && !heard.iter().any(shows_member);
     let has_stamp = |it: &Heard| it.info.as_ref().is_some_and(|info| info.seeds.stamp() != Token::NONE);
-    let has_worked = heard.iter().any(has_stamp) || !matches!(settings::stored_seeds(here.args), Ok(None));
+    let has_worked = heard.iter().any(has_stamp) || settings::has_worked(here.args, here.bind);
     let mut heard = heard.into_iter();
     let mut findings = Vec::new();
     let mut up = 0;
