@@ -20,6 +20,7 @@ mod family;
 mod loop_timer;
 mod replica;
 mod requests;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -107,6 +108,7 @@ pub(super) struct Driver {
     warnings: Warnings,
     log: MemberLog,
     overheard: Overheard,
+    last_wait: Option<waiting::LastWait>,
     questions: Questions,
     pub(super) priority: SeedPriority,
     /// Whether the address was found from the routes or a name, and changes with them.
@@ -169,9 +171,8 @@ impl Driver {
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
-        let name = &engine.setup().config.cluster_name;
-        let shared =
-            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, name));
+        let shared = Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, &cluster);
+        let shared = Arc::new(shared);
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
         let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));
@@ -200,6 +201,7 @@ impl Driver {
             warnings: Warnings::default(),
             log: MemberLog::default(),
             overheard: Overheard::new(gms.cluster_name().into()),
+            last_wait: None,
             questions: Questions::default(),
             priority: SeedPriority::default(),
             may_move: false,
@@ -268,6 +270,7 @@ impl Driver {
         self.update_seed_addresses(now);
         self.follow_listing(now);
         self.follow_addresses(now);
+        self.repeat_outdated_wait(now);
         self.check_watchdogs_and_rejoin(now);
         //= docs/protocol.md#fd-26
         self.handle_input(now, Input::Timeout);
@@ -709,6 +712,7 @@ impl Driver {
             _ => {}
         }
         self.update_hint_for(now, &event);
+        self.note_wait(now, &event);
         self.log.handle_event(&event, &self.me, &self.shared);
         self.events.publish(event);
     }

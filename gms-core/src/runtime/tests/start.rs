@@ -4,8 +4,10 @@ use std::assert_matches;
 
 use super::cluster::last_event;
 use super::*;
+use crate::EventStream;
 use crate::config::Config;
 use crate::engine::Setup;
+use crate::event::SeedAnswer;
 use crate::runtime::address::resolve::{LocalAddresses, Resolver};
 use crate::runtime::driver::Driver;
 use crate::runtime::{Builder, JoinError, StartError};
@@ -112,4 +114,46 @@ async fn an_early_founding_knows_the_time() {
         view = timeout(LONG, gms.joined()) => view.unwrap().unwrap().token(),
     };
     assert!(token.0 >= before, "{token} is below the clock's {before}");
+}
+
+/// Returns the advice for the next event `Waiting` in which seed 1 has answered.
+async fn next_advice(gms: &Gms, events: &mut EventStream) -> String {
+    loop {
+        if let Event::Waiting { seeds, refusal } = events.next().await.expect("the member runs")
+            && seeds[1].1 == SeedAnswer::NotInCluster
+        {
+            return gms.why_outside(&seeds, refusal.as_ref()).expect("it is no replica").1;
+        }
+    }
+}
+
+#[gms_lab::test]
+async fn a_waiting_member_renews_its_advice() {
+    let network = MemoryNetwork::new();
+    let member = |n, seeds| {
+        let setup = Setup::new(Config { seeds, ..Config::new("c") }, Endpoint::single(addr(n)));
+        let resolver = Resolver::new(LocalAddresses::at(addr(n)), Arc::new(|_, _| Ok(Vec::new())));
+        Driver::new(setup, Arc::new(network.bind(addr(n))), resolver, None, 8, Tracer::default()).unwrap()
+    };
+    let (driver, gms, mut events) = member(0, seeds_of(5));
+    let mut advice_beside = async |seeds| {
+        let (peer, _handle, _) = member(1, seeds);
+        tokio::select! {
+            () = peer.run(false) => panic!("the peer stopped"),
+            advice = timeout(LONG, next_advice(&gms, &mut events)) => advice.expect("new advice"),
+        }
+    };
+    let story = async {
+        assert!(advice_beside(seeds_of(5)).await.contains("a first start needs all"));
+        while network.is_bound(addr(1)) {
+            tokio::task::yield_now().await;
+        }
+        // The peer restarts from a disk that remembers the list, and gives the same answer.
+        let advice = advice_beside(seeds_of(5).decided_by(Token(1))).await;
+        assert!(!advice.contains("first start"), "{advice}");
+    };
+    tokio::select! {
+        () = driver.run(false) => panic!("the member stopped"),
+        () = story => {}
+    }
 }

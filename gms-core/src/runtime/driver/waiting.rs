@@ -1,0 +1,62 @@
+//! Repeats the event `Waiting` when its advice has changed.
+//!
+//! The node reports a wait only when a seed's answer changes. But the advice also follows from what the
+//! event lacks, such as whether a seed remembers that the list has worked. Without a new event, the
+//! log's last line would give a step that no longer helps.
+
+use std::time::Duration;
+
+use crate::event::{Event, JoinRefusal, SeedAnswer};
+use crate::seeds::SeedName;
+use crate::time::Timestamp;
+
+use super::Driver;
+
+/// The time between two looks at the advice. It limits the lines if two hosts suggest steps in turn.
+const LOOK_INTERVAL: Duration = Duration::from_secs(4);
+
+/// The last event `Waiting` of a member with fixed seeds, and the step that went with it.
+#[derive(Debug)]
+pub(super) struct LastWait {
+    seeds: Vec<(SeedName, SeedAnswer)>,
+    refusal: Option<JoinRefusal>,
+    step: Option<String>,
+    next_look: Timestamp,
+}
+
+impl Driver {
+    /// Remembers a wait, until the member joins. Call it once the report for `event` is published.
+    pub(super) fn note_wait(&mut self, now: Timestamp, event: &Event) {
+        match event {
+            // A replica's wait has a report of its own.
+            Event::Waiting { seeds, refusal } if self.engine.setup().replica.is_none() => {
+                self.last_wait = Some(LastWait {
+                    step: self.step_for(seeds, refusal.as_ref()),
+                    seeds: seeds.clone(),
+                    refusal: refusal.clone(),
+                    next_look: now + LOOK_INTERVAL,
+                });
+            }
+            Event::Joined { .. } | Event::Rejoined { .. } | Event::Stopped { .. } => self.last_wait = None,
+            _ => {}
+        }
+    }
+
+    pub(super) fn repeat_outdated_wait(&mut self, now: Timestamp) {
+        let Some(mut wait) = self.last_wait.take_if(|it| now >= it.next_look) else { return };
+        let status = self.engine.node().status(now);
+        self.publish_peer_report(now, &status);
+        // The node itself reports other answers.
+        let has_same_answers = status.seeds.iter().map(|it| &it.answer).eq(wait.seeds.iter().map(|it| &it.1));
+        if has_same_answers && self.step_for(&wait.seeds, wait.refusal.as_ref()) != wait.step {
+            return self.announce(now, Event::Waiting { seeds: wait.seeds, refusal: wait.refusal });
+        }
+        wait.next_look = now + LOOK_INTERVAL;
+        self.last_wait = Some(wait);
+    }
+
+    fn step_for(&self, seeds: &[(SeedName, SeedAnswer)], refusal: Option<&JoinRefusal>) -> Option<String> {
+        let (cause, _) = self.shared.why_outside(seeds, refusal)?;
+        Some(cause.advice(&self.shared.own_settings()).next)
+    }
+}
