@@ -9,38 +9,19 @@ set -euo pipefail
 CASES="BEHIND_CUT RETURN_CUT RETURN_UNSEEN FOUNDER_CUT FOUNDER_DEAD QUICK_REJOIN"
 # WITNESS is no fault: finding it shows that the new list can act at all.
 FAULTS="MAJORITY_FOUNDS NO_GIVING_UP WORKED_BY_CLOCK IGNORES_CALLERS IGNORES_BROKEN NEW_ONLY_WHILE_FREE IGNORES_LISTED WITNESS"
-only=${1:-} runs=0
-folder=$(mktemp -d)
-trap 'rm -r "$folder"' EXIT
-cp "$(dirname "${BASH_SOURCE[0]}")/first_start.pml" "$folder"
-cd "$folder"
+MODEL=first_start.pml BREADTH_FIRST=1
+# shellcheck source=scripts/models/spin.sh
+source "$(dirname "${BASH_SOURCE[0]}")/spin.sh"
 
 # check LIST SWITCHES EXTRA...: searches all states with those switches on, and then with each extra one.
 check() {
-    local list=$1 switches=$2 extra each run defines outcome expected
+    local list=$1 switches=$2 extra each defines
     for extra in none "${@:3}"; do
-        run="LIST=$list ${switches:+$switches }extra=$extra"
-        [[ $run == *"$only"* ]] || continue
-        defines=("-DLIST=$list") runs=$((runs + 1))
+        defines=("-DLIST=$list")
         for each in ALL_ACK SHORT_FOUNDS $CASES $FAULTS; do
             defines+=("-D$each=$([[ " $switches $extra " == *" $each "* ]] && echo 1 || echo 0)")
         done
-        spin "${defines[@]}" -a first_start.pml
-        cc -O1 -w -DSAFETY -DBFS -DNOREDUCE -DNOBOUNDCHECK -DMEMLIM=1500 -o pan pan.c
-        ./pan -E -n -w23 >log || true
-        if grep -q 'assertion violated' log; then
-            outcome=found
-        elif grep -q 'errors: 0' log && ! grep -Eq 'not completed|too small' log; then
-            outcome=holds
-        else
-            outcome=unfinished
-        fi
-        echo "$run: $outcome, $(awk '/states, stored/ { print $1 }' log) states"
-        if [[ $only && $outcome == found ]]; then
-            spin "${defines[@]}" -t -T -B first_start.pml | sed '/^spin: /d; s/^/    /'
-        fi
-        [ "$extra" = none ] && expected=holds || expected=found
-        [ "$outcome" = "$expected" ] || { cat log >&2 && exit 1; }
+        search "LIST=$list ${switches:+$switches }extra=$extra" "$extra" "${defines[@]}"
     done
 }
 
@@ -51,4 +32,4 @@ check 7 "ALL_ACK NO_GIVING_UP FOUNDER_CUT FOUNDER_DEAD QUICK_REJOIN" BEHIND_CUT 
 # A short list is safe even behind a cut.
 check 1 "$CASES" SHORT_FOUNDS
 check 3 "$CASES" SHORT_FOUNDS
-((runs > 0)) || { echo "no run contains $only" >&2 && exit 2; }
+fail_if_nothing_ran

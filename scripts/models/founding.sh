@@ -8,33 +8,18 @@ set -euo pipefail
 # WITNESS is no fault: finding it shows that the model reaches a second cluster with several voters.
 FAULTS="ANY_LIST UNSYNCED_ANSWER UNSYNCED_CHANGE SEAT_STORED_EARLY NO_WAIT SKIPS_REPLICA ADDRESS_SEATS OLD_STAMP
     STORED_SKIP_ROLL STAMP_BEFORE_TOKEN WITNESS"
-only=${1:-} runs=0
-folder=$(mktemp -d)
-trap 'rm -r "$folder"' EXIT
-cp "$(dirname "${BASH_SOURCE[0]}")/founding.pml" "$folder"
-cd "$folder"
+MODEL=founding.pml
+# shellcheck source=scripts/models/spin.sh
+source "$(dirname "${BASH_SOURCE[0]}")/spin.sh"
 
 # check BOUNDS FAULT...: searches all states without a fault, and then with each.
 check() {
-    local bounds=$1 fault each defines outcome expected
+    local bounds=$1 fault each defines
     for fault in none "${@:2}"; do
-        [[ "$bounds fault=$fault" == *"$only"* ]] || continue
-        defines=() runs=$((runs + 1))
+        defines=()
         for each in $bounds; do defines+=("-D$each"); done
         for each in $FAULTS; do defines+=("-D$each=$([ "$each" = "$fault" ] && echo 1 || echo 0)"); done
-        spin "${defines[@]}" -a founding.pml
-        cc -O1 -w -DSAFETY -DNOREDUCE -DNOBOUNDCHECK -DMEMLIM=1500 -o pan pan.c
-        ./pan -E -n -m500000 -w23 >log || true
-        if grep -q 'assertion violated' log; then
-            outcome=found
-        elif grep -q 'errors: 0' log && ! grep -Eq 'not completed|too small' log; then
-            outcome=holds
-        else
-            outcome=unfinished
-        fi
-        echo "$bounds fault=$fault: $outcome, $(awk '/states, stored/ { print $1 }' log) states"
-        [ "$fault" = none ] && expected=holds || expected=found
-        [ "$outcome" = "$expected" ] || { cat log >&2 && exit 1; }
+        search "$bounds fault=$fault" "$fault" "${defines[@]}"
     done
 }
 
@@ -46,4 +31,4 @@ check "$calls TRUST=0 FIRST=7" UNSYNCED_ANSWER
 restarts="CALLERS=0 TRUST=0 LISTS=6 CLUSTERS=3"
 check "$restarts N=4 FIRST=15 RESUMERS=1 STAYERS=2 SKEW=0" OLD_STAMP
 check "$restarts N=3 FIRST=7 RESUMERS=2 STAYERS=0 SKEW=1" STAMP_BEFORE_TOKEN
-((runs > 0)) || { echo "no run contains $only" >&2 && exit 2; }
+fail_if_nothing_ran
