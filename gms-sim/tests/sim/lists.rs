@@ -149,3 +149,25 @@ fn status_elsewhere_names_the_danger_and_the_step() {
         "{cause:?}"
     );
 }
+
+/// The guest's list names the sole voter, but a host that is off may remember that it has worked.
+//= docs/protocol.md#st-23
+#[test]
+fn a_sole_voters_guest_warns_with_reason() {
+    let mut world = site(3, 1);
+    for host in 0..3 {
+        world.inflict(Fault::DefaultDir { host });
+        restart_with(&mut world, host, &[0, 1, 2], false);
+    }
+    world.pass(T * 4);
+    world.each(0..3, |host| Fault::Crash { host });
+    restart_with(&mut world, 0, &[0], false);
+    world.pass(T * 3);
+    world.inflict(Fault::Start { host: 1 });
+    world.wait(T * 3, |world| world.see(0..2, 2) && problems(world, 1).contains(&"distant_join".into()));
+
+    world.inflict(Fault::Partition { groups: vec![Vec::new(), vec![1, 2]] });
+    world.inflict(restart(1));
+    world.inflict(Fault::Start { host: 2 });
+    world.wait(T * 6, |world| owners(world) > 1);
+}
