@@ -1,10 +1,12 @@
 //! Invariant: clusters that were set up apart stay apart (st-22).
 //!
 //! Two clusters may have the same name and key, and a host may move from one to the other. No process
-//! may then join the cluster that it was not meant for, unless a setting leads it there.
+//! may then join the cluster that it was not meant for, unless a list leads it there: its `--join`,
+//! or the voters that it has stored or remembers.
 
 use std::collections::BTreeMap;
 
+use gms_core::seeds::SeedList;
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp};
 
@@ -20,6 +22,8 @@ use super::names_host;
 pub(crate) struct StayApart {
     /// When a view of each side last had each host.
     seen_at: BTreeMap<(bool, Host), Timestamp>,
+    /// The last voters that each process has had on its own side, by its host and birth.
+    voters: BTreeMap<(Host, Timestamp), SeedList>,
     tally: Tally,
 }
 
@@ -32,6 +36,9 @@ impl Observer for StayApart {
         let side = look.truth.lineages.is_neighbour(view);
         for (host, _) in view.records().filter_map(|it| host_of(it.endpoint.addr)) {
             self.seen_at.insert((side, host), look.now);
+        }
+        if side == process.is_neighbour {
+            self.voters.insert((process.host, process.born_at), view.seeds().clone());
         }
         if !change.joined.iter().any(|it| it.id == process.member.id) {
             return Ok(());
@@ -47,11 +54,12 @@ impl Observer for StayApart {
 }
 
 impl StayApart {
-    /// Exempts the process `index`, which has joined the other side, if a setting explains that.
+    /// Exempts the process `index`, which has joined the other side, if one of its lists explains that.
     fn was_set_up_apart(&self, look: Look<'_>, index: usize) -> Result<(), Exemption> {
         let process = &look.processes[index];
         let setup = process.engine.setup();
-        let lists = || [&setup.config.seeds].into_iter().chain(&setup.stored_seeds);
+        let remembered = self.voters.get(&(process.host, process.born_at));
+        let lists = || [&setup.config.seeds].into_iter().chain(&setup.stored_seeds).chain(remembered);
         let seen = self.seen_at.iter().filter(|(_, at)| **at >= process.born_at);
         let mut others =
             seen.filter(|((side, host), _)| *side != process.is_neighbour && *host != process.host);

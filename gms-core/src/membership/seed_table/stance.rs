@@ -2,7 +2,7 @@
 //!
 //! That cluster may be the process's own, which a half-right `--join` hides. A cluster founded beside it
 //! would run each job twice. Or it is a neighbour that was set up apart, and giving way would merge the
-//! two. The process can't know, so it joins only a cluster that its own settings lead to.
+//! two. The process can't know, so it joins only a cluster that its `--join` or its list in use leads to.
 //!
 //! A `--join` of three or more entries is *long*. It is taken to mean the voters, while a shorter one may
 //! just name contacts. A *caller* is a process that has asked us as one of its voters, with a distant list.
