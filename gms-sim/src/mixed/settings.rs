@@ -3,8 +3,8 @@
 //! Each host restarts with one of the [`Spelling`]s that people type, in any order and at any pace.
 //! Hosts have a state directory or not, and a few start while they are cut off. A wrong setting often
 //! does its harm later, so it stays in place while several hosts restart, mostly behind a cut. On some
-//! days, a [neighbouring cluster](neighbours) takes over a host. `run/settings.rs` judges the outcome.
-//! T is the member timeout.
+//! days, a [neighbouring cluster](neighbours) takes over a host, or two new hosts share a list with one voter.
+//! `run/settings.rs` judges the outcome. T is the member timeout.
 
 mod neighbours;
 
@@ -72,6 +72,9 @@ pub(super) fn settings(seed: u64) -> Scenario {
     let share = add_directories(&mut site);
     let has_neighbour = site.rng.u32(..3) == 0;
     let mut end = t;
+    if !has_neighbour && Rng::with_seed(seed ^ 0x6772_6f77_0000_0000).u32(..5) == 0 {
+        end = add_two_hosts(&mut site, end);
+    }
     if !has_neighbour || site.rng.u32(..4) == 0 {
         end = roll_out(&mut site, end);
         if site.rng.u32(..3) == 0 {
@@ -100,6 +103,26 @@ fn add_directories(site: &mut Site<'_>) -> f64 {
         }
     }
     share
+}
+
+/// Gives a voter and two new hosts a list of themselves, in any order. Returns when they have had time to act.
+fn add_two_hosts(site: &mut Site<'_>, mut at: Duration) -> Duration {
+    let t = site.scenario.member_timeout;
+    let voter = site.rng.usize(..site.scenario.seeds);
+    let list = vec![voter, site.scenario.members, site.scenario.members + 1];
+    let mut hosts = list.clone();
+    site.rng.shuffle(&mut hosts);
+    // A new host that finds the voter still in its cluster just joins that.
+    if site.rng.u32(..4) > 0 {
+        site.push(at, Fault::Leave { host: voter });
+    }
+    for host in hosts {
+        at += site.up_to(1);
+        site.push(at, Fault::Crash { host });
+        site.push(at, Fault::Join { host, list: list.clone(), names: false });
+        site.push(at, Fault::Start { host });
+    }
+    at + t * 3
 }
 
 /// Restarts some or all hosts with new settings, from `at` on. Returns when the last one is back.

@@ -66,6 +66,11 @@ macro_rules! replicas {
     };
 }
 
+fn settings_day(seed: u64) -> Scenario {
+    let (_, draw) = mixed::KINDS.iter().find(|(name, _)| *name == "settings").expect("a kind of day");
+    draw(seed)
+}
+
 const fn case(faults: &'static [Planted], workload: Workload, seeds: u64, caught_by: &'static str) -> Case {
     Case { faults, workload, seeds, caught_by }
 }
@@ -79,6 +84,8 @@ pub(crate) const SINGLE: Workload =
 pub(crate) const CRONTABS: Workload = of!(mixed::crontabs);
 /// Random scenarios of replicas.
 pub(crate) const REPLICAS: Workload = of!(mixed::replicas);
+/// Random scenarios with a half-right `--join`.
+pub(crate) const SETTINGS: Workload = Workload { name: "settings", ..of!(settings_day) };
 /// A member receives nothing, though all hear it. The others must remove it.
 const DEAF: Workload =
     Workload { aim: Some(("who hears nobody is out in time", deaf_is_still_in)), ..of!(deaf) };
@@ -238,6 +245,9 @@ pub(crate) static CASES: &[Case] = &[
     case(&[ChangesDropDueSlots], CRONTABS, 100, "neither run nor counted"),
     case(&[RetryKeepsAttempt], of!(job_moves), 16, "began after"),
     case(&[TurnsForgetProgress], of!(job_moves), 8, "the counts don't add up"),
+    // A half-right `--join` founds a second cluster.
+    case(&[ShortListsFound], SETTINGS, 60, ONE_ACTS),
+    case(&[MajoritiesFoundNewLists], SETTINGS, 200, ONE_ACTS),
     // Replicas, whose cluster chooses its own voters.
     case(&[AddressesAreSeats], replicas!("addresses-are-reused"), 4, ONE_ACTS),
     case(&[AnswersBeforeSync], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),

@@ -13,7 +13,7 @@ mod scripts;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use cases::{CASES, CRONTABS, Case, MASKED, MIXED, Masked, REPLICAS, SINGLE, Workload};
+use cases::{CASES, CRONTABS, Case, MASKED, MIXED, Masked, REPLICAS, SETTINGS, SINGLE, Workload};
 use gms_core::protocol::planted::{Planted, plant};
 use gms_sim::run;
 
@@ -22,7 +22,7 @@ use crate::sweep::{in_parallel, sample_or_all, short_or_full};
 use crate::verdict;
 
 fn is_scripted(case: &Case) -> bool {
-    ![MIXED.name, SINGLE.name, CRONTABS.name, REPLICAS.name].contains(&case.workload.name)
+    ![MIXED.name, SINGLE.name, CRONTABS.name, REPLICAS.name, SETTINGS.name].contains(&case.workload.name)
 }
 
 /// Runs one seed with `faults` planted. Returns what broke.
