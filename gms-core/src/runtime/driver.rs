@@ -150,7 +150,9 @@ fn first_engine(
 ) -> Result<Engine, StartError> {
     setup.turn_key.0 = random()?;
     (setup.needs_handshakes, setup.is_multiplexed) = (over.needs_handshakes(), over.is_multiplexed());
-    Engine::new(now, setup, MemberId::from_bytes(random()?), seed).map_err(StartError::of)
+    let engine = Engine::new(now, setup, MemberId::from_bytes(random()?), seed).map_err(StartError::of)?;
+    over.identify(engine.record().id);
+    Ok(engine)
 }
 
 impl Driver {
@@ -167,12 +169,12 @@ impl Driver {
         let mut rng = fastrand::Rng::with_seed(u64::from_le_bytes(random()?));
         let engine = first_engine(now, setup, &*transport, rng.u64(..))?;
         let me = Arc::new(engine.record().clone());
-        transport.identify(me.id);
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
-        let shared = Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, &cluster);
-        let shared = Arc::new(shared);
+        let marked = &engine.setup().config.cluster_name;
+        let shared =
+            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, marked));
         shared.counters.incarnations.add_one();
         let (sender, requests) = mpsc::unbounded_channel();
         let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));
