@@ -44,7 +44,9 @@ fn set(cluster: &Cluster, at: usize, seeds: &[usize]) {
 fn wait_one_cluster(cluster: &Cluster, seeds: &[usize]) {
     wait_one_view(cluster.members());
     let voter = |n: &usize| cluster.members().find(|it| it.addr == cluster.addrs[*n]).map(|it| &it.name);
-    let wanted: Vec<Value> = seeds.iter().map(|n| json!([cluster.addrs[*n], voter(n)])).collect();
+    let mut wanted: Vec<Value> = seeds.iter().map(|n| json!([cluster.addrs[*n], voter(n)])).collect();
+    // The answer is sorted by address, and free ports start over at the end of their range.
+    wanted.sort_by_key(ToString::to_string);
     let mut ids = BTreeSet::new();
     for member in cluster.members() {
         member.wait_answer("GET /v1/seeds", |answer| {

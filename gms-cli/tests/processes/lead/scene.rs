@@ -33,6 +33,8 @@ impl Scene {
     /// Starts `gms lead` with these arguments through the command `wrapper`, and two seeds that want no role.
     pub(super) fn start(timeout: &'static str, wrapper: &[&str], args: &[&str]) -> Self {
         let mut scene = Self::new(3, &["--member-timeout", timeout]);
+        // A wrapper may change the first member's user.
+        scene.flags.extend((!wrapper.is_empty()).then_some("--insecure"));
         scene.add(wrapper, &["lead", "job"], args);
         scene.add(&[], &["run"], &[]);
         scene.add(&[], &["run"], &[]);
