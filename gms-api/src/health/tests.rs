@@ -241,7 +241,7 @@ fn a_restarted_voter_is_told_to_wait() {
         let health = with_roles(view("joining"), json!({ "seeds": seeds }), json!([]));
         health.to_diagnosis().causes.into_iter().map(|it| it.next).collect::<Vec<_>>()
     };
-    let step = "gms wait; if this lasts, check that each has its own --name, and open port 1 for UDP and TCP on all \
+    let step = "gms wait; if this lasts, check that each has its own --name and the same --voters, and open port 1 for UDP and TCP on all \
                 hosts; gms doctor tests that, and also --join and --advertise";
     for restarted in [0, 1, 2] {
         assert_eq!(steps(restarted), [step]);

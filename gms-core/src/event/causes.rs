@@ -351,7 +351,7 @@ impl JoinCause {
             Self::NoStart(port) => Advice::new(
                 "enough voters are up, but they have not formed a majority yet",
                 format!(
-                    "gms wait; if this lasts, check that each has its own --name, and {} on all hosts; gms doctor \
+                    "gms wait; if this lasts, check that each has its own --name and the same --voters, and {} on all hosts; gms doctor \
                      tests that, and also --join and --advertise",
                     open_port(port)
                 ),

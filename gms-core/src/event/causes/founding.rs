@@ -11,10 +11,8 @@ pub(crate) fn few_voters(entries: usize) -> Advice {
     };
     // The second step would turn a half-right list into a second cluster, so it comes last.
     let all = if entries > 1 { "these two are all" } else { "this host is the only voter" };
-    Advice::new(
-        what,
-        format!("list the three voters in --join; only if {all}, add --voters {}", entries.max(1)),
-    )
+    let flag = if entries > 1 { "--voters 2 on both" } else { "--voters 1" };
+    Advice::new(what, format!("list the three voters in --join; only if {all}, add {flag}"))
 }
 
 /// Adds to the `step` for missing voters what to do if one of them stays away.
