@@ -6,6 +6,7 @@
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
@@ -147,8 +148,10 @@ impl From<Error> for Failure {
         Self::fault(match &error.kind {
             ErrorKind::Refused(problem) => gms_text::escape(&problem.detail).into_owned(),
             ErrorKind::Unreachable(why) if why.kind() == PermissionDenied && at.starts_with("unix:") => {
+                let socket = Path::new(at.trim_start_matches("unix:"));
+                let why = gms_text::permissions::explain(socket, PermissionDenied.into());
                 format!(
-                    "this user may not use {at}: use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
+                    "this user may not use {at} ({why}): use sudo, join the socket's group or that of --operators, or start the member with another --socket-mode"
                 )
             }
             _ if names_its_step(&error) => error.to_string(),

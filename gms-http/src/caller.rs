@@ -92,7 +92,10 @@ impl Caller {
             Some(uid) => {
                 let name = app.extras.accounts.name(uid).await;
                 let user = describe(uid, name.as_deref());
-                format!("only operators may do this, and {user} is none: {}", step_for_user(app))
+                let step = step_for_user(app);
+                format!(
+                    "only operators may do this, and {user} is none: {step}; if that is a proxy, use a secret instead"
+                )
             }
             None => format!(
                 "only operators may do this, and the member can't tell which user asks: {}",

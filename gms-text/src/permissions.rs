@@ -71,9 +71,10 @@ pub fn check_writers(path: &Path, about: &Metadata, service: Option<u32>) -> Res
         (true, false) => ("that user", format!("chown {heir} {name}")),
         (false, _) => ("every user", format!("chmod o-w {name}")),
     };
+    let way_out = if is_foreign && me != ROOT { " as root, or use a copy of your own" } else { "" };
     let (owner, me) = (user_name(about.uid()), user_name(me));
     Err(format!(
-        "it belongs to {owner}, and {writer} may write it to run commands as {me}: if you trust it, run {step}"
+        "it belongs to {owner}, and {writer} may write it to run commands as {me}: if you trust it, run {step}{way_out}"
     ))
 }
 

@@ -214,7 +214,7 @@ impl Connection {
         self.active_at = now;
         //= docs/protocol.md#wr-36
         if let Some(keyless) = &shared.keyless {
-            keyless.check_listener(&socket2::SockRef::from(&self.stream), self.peer)?;
+            keyless.check_listener(&self.stream, self.peer)?;
         }
         Ok(true)
     }

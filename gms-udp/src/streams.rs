@@ -24,7 +24,6 @@ use gms_core::transport::{Destination, DropReason, SendFailure};
 use gms_net::accounts::Refusal;
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
-use socket2::SockRef;
 
 use crate::admission::{Admission, Verdict};
 use crate::connection::{Connection, DriveState};
@@ -145,7 +144,7 @@ impl Streams {
         let peer = canonical(peer);
         //= docs/protocol.md#wr-36
         if let Some(keyless) = &self.shared.keyless
-            && let Err(refusal) = keyless.check_caller(&SockRef::from(&stream), peer)
+            && let Err(refusal) = keyless.check_caller(&stream, peer)
         {
             if refusal == Refusal::OtherUser {
                 // If this is lost, the peer retries.

@@ -7,7 +7,6 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use gms_net::accounts::{SocketOwners, identified};
-use socket2::SockRef;
 use tokio::net::{TcpStream, UnixStream};
 
 /// The uid that first answered at one address. Clones share it.
@@ -17,8 +16,7 @@ pub(super) struct FirstAccount(Arc<Mutex<Option<u32>>>);
 impl FirstAccount {
     /// Checks a new connection to a port.
     pub(super) fn check_port(&self, stream: &TcpStream) -> io::Result<()> {
-        let listener =
-            SocketOwners::open().ok().and_then(|owners| owners.of_listener(&SockRef::from(stream)));
+        let listener = SocketOwners::open().ok().and_then(|owners| owners.of_listener(stream));
         // The listener of another host is always unknown.
         if listener.is_none() && !stream.peer_addr()?.ip().to_canonical().is_loopback() {
             return Ok(());

@@ -204,6 +204,7 @@ fn by_default_other_users_give_no_commands() {
         done
         refuses 'is the job of an operator' other gms lead roots --at 127.0.0.1:7780 --priority 9 -- true
         says alive other gms members
+        says 'belongs to another user, and has no key' other gms doctor
         says mine other gms lock free echo mine
         other gms lead its --at 127.0.0.1:7780 -- sleep 1000 &
         soon 'its.*running' gms jobs

@@ -22,7 +22,6 @@ use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use socket2::SockRef;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -65,7 +64,7 @@ pub(crate) async fn serve(
         };
         let mut state = ConnectionState::new();
         state.address = rustix::net::getpeername(&stream).ok().flatten().and_then(|it| it.try_into().ok());
-        state.uid = owners.as_ref().and_then(|owners| owners.of_caller(&SockRef::from(&stream)));
+        state.uid = owners.as_ref().and_then(|owners| owners.of_caller(&stream));
         let (http, router, stopped) = (http.clone(), router.clone(), stopped.clone());
         let (kind, patience, own_state) = (kind.clone(), limits.request_takes, state.clone());
         let task = async move {

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gms_core::{Timestamp, clock};
-use socket2::Socket;
 
 use super::{Accounts, SocketOwners};
 
@@ -73,7 +73,7 @@ impl Keyless {
     /// # Errors
     ///
     /// Fails unless an operator has opened it.
-    pub fn check_caller(&self, connection: &Socket, peer: SocketAddr) -> Result<(), Refusal> {
+    pub fn check_caller(&self, connection: &impl AsFd, peer: SocketAddr) -> Result<(), Refusal> {
         self.check(self.owners.of_caller(connection), peer)
     }
 
@@ -82,7 +82,7 @@ impl Keyless {
     /// # Errors
     ///
     /// Fails unless an operator listens there.
-    pub fn check_listener(&self, connection: &Socket, peer: SocketAddr) -> Result<(), Refusal> {
+    pub fn check_listener(&self, connection: &impl AsFd, peer: SocketAddr) -> Result<(), Refusal> {
         self.check(self.owners.of_listener(connection), peer)
     }
 

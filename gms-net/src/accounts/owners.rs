@@ -5,11 +5,12 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Mutex, PoisonError};
 
 use gms_core::member::canonical;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
+use socket2::SockRef;
 
 // These numbers and layouts are those of the kernel's `linux/netlink.h` and `linux/inet_diag.h`.
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -49,11 +50,11 @@ impl SocketOwners {
     }
 
     /// Returns the user who has opened a TCP connection that this process has accepted.
-    pub fn of_caller(&self, connection: &socket2::Socket) -> Option<u32> {
+    pub fn of_caller(&self, connection: &impl AsFd) -> Option<u32> {
         let (own, peer) = local_ends(connection)?;
         let found = self.find(TCP, peer, own)?;
         // After a reset, another user's connection may have taken the same addresses.
-        let is_still_connected = connection.peer_addr().is_ok();
+        let is_still_connected = SockRef::from(connection).peer_addr().is_ok();
         // If no connection has these addresses, the kernel returns a listener at the peer's port.
         (is_still_connected && !found.is_listener).then_some(found.uid)
     }
@@ -61,7 +62,7 @@ impl SocketOwners {
     /// Returns the user who listens where this process has opened a TCP connection to.
     ///
     /// The other end of the connection itself has no owner until the listener accepts it.
-    pub fn of_listener(&self, connection: &socket2::Socket) -> Option<u32> {
+    pub fn of_listener(&self, connection: &impl AsFd) -> Option<u32> {
         let (_, peer) = local_ends(connection)?;
         let nowhere: IpAddr =
             if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -96,7 +97,8 @@ impl SocketOwners {
 }
 
 /// Returns this end and the peer's, if that is on this host.
-fn local_ends(connection: &socket2::Socket) -> Option<(SocketAddr, SocketAddr)> {
+fn local_ends(connection: &impl AsFd) -> Option<(SocketAddr, SocketAddr)> {
+    let connection = SockRef::from(connection);
     let own = canonical(connection.local_addr().ok()?.as_socket()?);
     let peer = canonical(connection.peer_addr().ok()?.as_socket()?);
     // The socket of a transparent proxy is on this host too, but has its remote client's address.
@@ -137,8 +139,6 @@ fn request(protocol: u8, source: SocketAddr, destination: SocketAddr) -> Vec<u8>
 mod tests {
     use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 
-    use socket2::SockRef;
-
     use super::*;
 
     fn own_uid() -> Option<u32> {
@@ -150,15 +150,15 @@ mod tests {
         let owners = SocketOwners::open().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        assert_eq!(owners.of_listener(&SockRef::from(&client)), own_uid(), "before the accept");
+        assert_eq!(owners.of_listener(&client), own_uid(), "before the accept");
         let (server, _) = listener.accept().unwrap();
-        assert_eq!(owners.of_caller(&SockRef::from(&server)), own_uid());
+        assert_eq!(owners.of_caller(&server), own_uid());
         client.shutdown(Shutdown::Write).unwrap();
-        assert_eq!(owners.of_caller(&SockRef::from(&server)), own_uid(), "it still waits for an answer");
+        assert_eq!(owners.of_caller(&server), own_uid(), "it still waits for an answer");
         drop(listener);
-        assert_eq!(owners.of_listener(&SockRef::from(&client)), None);
+        assert_eq!(owners.of_listener(&client), None);
         drop(client);
-        assert_eq!(owners.of_caller(&SockRef::from(&server)), None);
+        assert_eq!(owners.of_caller(&server), None);
     }
 
     #[test]
@@ -181,8 +181,8 @@ mod tests {
         for ip in ["::1", "127.0.0.1", "::ffff:127.0.0.1"] {
             let client = TcpStream::connect((ip, listener.local_addr().unwrap().port())).unwrap();
             let (server, _) = listener.accept().unwrap();
-            assert_eq!(owners.of_caller(&SockRef::from(&server)), own_uid(), "{ip}");
-            assert_eq!(owners.of_listener(&SockRef::from(&client)), own_uid(), "{ip}");
+            assert_eq!(owners.of_caller(&server), own_uid(), "{ip}");
+            assert_eq!(owners.of_listener(&client), own_uid(), "{ip}");
         }
     }
 }

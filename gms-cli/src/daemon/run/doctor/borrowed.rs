@@ -14,7 +14,7 @@ use gms_api::convert::variant_name;
 use gms_core::seeds::DEFAULT_PORT;
 
 use super::ask::PATIENCE;
-use super::listener::trusted_address;
+use super::listener::{self, trusted_address};
 use super::member::client;
 use super::{access, binding, settings};
 use crate::args::settings::{is_packaged, usual_file};
@@ -43,6 +43,18 @@ pub(super) async fn has_unknown_flags(args: &RunArgs) -> bool {
         || config.transport != variant_name(args.transport)
         || !config.join.is_empty()
         || !config.bind.parse().is_ok_and(is_usual)
+}
+
+/// Returns why the doctor can't ask the running member, if that is another user's and has no credentials.
+pub(super) async fn closed_to_this_user(args: &RunArgs) -> Option<Skipped> {
+    let me = rustix::process::geteuid();
+    let (at, user) = listener::find(args).await?;
+    if me.is_root() || user == me.as_raw() {
+        return None;
+    }
+    let config = Client::new(&at).with_timeout(PATIENCE).config().await.ok()?;
+    let is_keyless = config.key.or(config.tls_cert).is_none() && !config.insecure;
+    is_keyless.then(|| ("the member on this host belongs to another user, and has no key".into(), "use sudo"))
 }
 
 /// Returns `args` with the running member's settings.

@@ -176,8 +176,8 @@ impl<'a> Running<'a> {
             sleep(AGAIN).await;
             self.info = ask(transport, question, &[self.here.reachable()]).await.pop()?.info?;
         }
-        let others = if question.is_from_replica() { "cluster" } else { "voters" };
-        let what = format!("does not join, although this host reaches the {others}");
+        let others = if question.is_from_replica() { "the cluster" } else { "a majority of the voters" };
+        let what = format!("does not join, although this host reaches {others}");
         let next = if self.api.is_some() {
             "see gms status"
         } else {

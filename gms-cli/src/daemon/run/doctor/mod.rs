@@ -119,6 +119,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
             Failure::fault(format!("no runtime can be started ({error}): raise this process's limits"))
         })?;
         let mut args = args.clone();
+        skipped = skipped.take().or_else(|| runtime.block_on(borrowed::closed_to_this_user(&args)));
         if skipped.is_none() && runtime.block_on(borrowed::has_unknown_flags(&args)) {
             match runtime.block_on(borrowed::borrow(&args)) {
                 Ok(theirs) => {

@@ -10,7 +10,7 @@ use crate::args::RunArgs;
 use crate::daemon::operators;
 
 const ABOUT: &str = "operators";
-const NEXT: &str = "upgrade it to this release, and remove --operators everyone or name a group instead";
+const NEXT: &str = "set --operators GROUP there, in place of everyone";
 
 /// Each member's name, and who can command it. Embedded members don't say, and have `None`.
 pub(super) type Members = Vec<(String, Option<Access>)>;
