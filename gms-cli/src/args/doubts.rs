@@ -77,34 +77,18 @@ pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> 
 pub(crate) fn of_member(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
     let has = |key: &str| is_given(settings, matches, key);
     let mut doubts = Vec::new();
-    // `key` belongs to another `command`. The user probably meant `own`, the equivalent setting of `gms run`.
-    let mut warn_if_mixed_up = |key: &str, command: &str, own: &str| {
-        if has(key) && !has(own) {
-            doubts.push(format!(
-                "{key} is for gms {command}, and gms run ignores it: for the member, set {own} (GMS_{})",
-                own.to_uppercase()
-            ));
-        }
-    };
-    warn_if_mixed_up("health_cmd", "lead", "member_health_cmd");
     // A profile chooses a member timeout too, so `timeout` is then hardly meant as one.
-    if settings.has("timeout") && !has("profile") {
-        warn_if_mixed_up("timeout", "lock", "member_timeout");
+    if settings.has("timeout") && !has("profile") && !has("member_timeout") {
+        let doubt = "timeout is for gms lock, and gms run ignores it: for the member, set member_timeout \
+                     (GMS_MEMBER_TIMEOUT)";
+        doubts.push(doubt.into());
     }
-    let details = ["health_interval", "health_timeout", "health_fall", "health_rise"];
-    if !has("member_health_cmd") {
+    if !matches.contains_id("member_health_cmd") {
+        let details = ["health_interval", "health_timeout", "health_fall", "health_rise"];
         let idle = details.iter().filter(|key| has(&format!("member_{key}")));
         doubts.extend(idle.map(|key| format!("member_{key} has no effect without member_health_cmd")));
-    } else if !has("health_cmd") {
-        // Only the member has a health check, so these details must be meant for it.
-        details.iter().for_each(|key| warn_if_mixed_up(key, "lead", &format!("member_{key}")));
     }
     doubts
-}
-
-/// Whether the only health check is that of `gms lead`, which was probably meant for the member.
-pub(crate) fn is_check_ignored(settings: &Settings, matches: &ArgMatches) -> bool {
-    is_given(settings, matches, "health_cmd") && !is_given(settings, matches, "member_health_cmd")
 }
 
 /// Whether the settings, the command line or the environment has this key.

@@ -103,8 +103,8 @@ pub(crate) struct HealthArgs {
     pub(crate) health_rise: u32,
 }
 
-// The same flags for the member itself. They need their own keys and variables, because one
-// `gms.toml` serves all commands, and its `health_cmd` belongs to `gms lead`.
+// The same flags for the member itself. They need their own names, because `gms lead` has both checks.
+// Other commands take the short names too: see `short_names`.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Health check of the member's service")]
 pub(crate) struct MemberHealthArgs {

@@ -18,6 +18,7 @@ mod roles;
 mod run;
 mod seeds;
 pub(crate) mod settings;
+pub(crate) mod short_names;
 mod simulate;
 mod status;
 mod timeout;
@@ -76,7 +77,8 @@ impl Cli {
         let command = Self::command();
         let misspelt = environment::misspelt(&command);
         let command = environment::without_empty_variables(polished(only_chosen(command, &args)));
-        let (mut command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
+        let (command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
+        let mut command = short_names::for_chosen(command, &args, &settings);
         let mut matches = command
             .try_get_matches_from_mut(&args)
             .map_err(|error| lists::suggest_quotes(error, &args))
@@ -97,18 +99,13 @@ impl Cli {
         warnings.extend(misspelt);
         warnings.extend(doubts::of_flags(&command, &matches));
         warnings.extend(timeout::doubt(&matches));
-        let mut ignores_check = false;
-        if let Some((name @ ("run" | "doctor" | "lead" | "cron"), matches)) = matches.subcommand() {
+        if let Some(("run" | "doctor" | "lead" | "cron", matches)) = matches.subcommand() {
             let own_line = Vec::from_iter(args.iter().map(|arg| arg.to_string_lossy())).join(" ");
             warnings.extend(doubts::of_checks(matches, Some(&own_line)));
-            ignores_check = name != "lead" && doubts::is_check_ignored(&settings, matches);
         }
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
-        if let Some(member) = cli.command.member_mut() {
-            member.ignores_check = ignores_check;
-        }
         let member = cli.command.member_mut().map(|run| &*run);
         warnings.extend(member.into_iter().flat_map(settings::without_effect));
         let logs_json = member.is_some_and(|run| run.outside.log_format == LogFormat::Json);

@@ -154,9 +154,6 @@ pub(crate) struct RunArgs {
     pub(crate) quic: QuicArgs,
     #[command(flatten)]
     pub(crate) sentinel: SentinelArgs,
-    /// Whether the settings have only a check for `gms lead`, which this command does not run.
-    #[arg(skip)]
-    pub(crate) ignores_check: bool,
 }
 
 impl RunArgs {

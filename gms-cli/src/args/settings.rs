@@ -73,7 +73,9 @@ impl Settings {
     /// Adds the variables of this process that `gms run` reads.
     pub(crate) fn with_environment(self) -> Result<Self, Failure> {
         let root = super::command();
-        let names = root.find_subcommand("run").into_iter().flat_map(known).filter_map(Arg::get_env);
+        let of = |name| root.find_subcommand(name).into_iter().flat_map(known);
+        let short_names = of("lead").filter(|arg| arg.get_id().as_str().starts_with("health_"));
+        let names = of("run").chain(short_names).filter_map(Arg::get_env);
         let variable = |name: &std::ffi::OsStr| {
             let (name, value) = (name.to_str()?, std::env::var(name).ok()?);
             Some(package::Variable { name: name.into(), value, file: name.into() })
@@ -191,6 +193,14 @@ impl Settings {
             None => arg,
         })
     }
+
+    /// `arg` with the setting of another flag as its default.
+    pub(super) fn default_from(&self, flag: &str, arg: Arg) -> Arg {
+        match self.values.get(flag) {
+            Some(values) => with_default(arg, values),
+            None => arg,
+        }
+    }
 }
 
 /// `gms run`, with the flags that a file may set for the other commands.
@@ -198,7 +208,7 @@ pub(crate) fn all_flags() -> Command {
     let root = super::command();
     let mut commands = CONFIGURED.iter().filter_map(|name| root.find_subcommand(name));
     let run = commands.next().expect("run comes first").clone();
-    // In a file, `health_cmd` is the flag of `gms lead`, and not the alias that `gms run` has.
+    // `gms lead` has a flag `--health-cmd`, which would clash with the alias of `gms run`.
     let run = run.mut_args(|arg| arg.alias(Resettable::Reset));
     commands.flat_map(known).fold(run, |all, arg| {
         let is_there = all.get_arguments().any(|other| other.get_long() == arg.get_long());

@@ -17,7 +17,7 @@ use crate::args::lists::split_member;
 use crate::args::settings::{
     Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
 };
-use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, doubts};
+use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, doubts, short_names};
 use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
 use crate::exit::{Code, Failure};
@@ -56,20 +56,12 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
 #[derive(Clone, Copy, Debug)]
 enum Caveat {
     Doubtful,
-    IgnoredJobCheck,
-    IgnoredMemberCheck,
 }
 
 fn verdict(sources: &str, caveat: Option<Caveat>) -> String {
     let but = match caveat {
         None => "",
         Some(Caveat::Doubtful) => ", but its health check may not follow the service: see the warning",
-        Some(Caveat::IgnoredJobCheck) => {
-            ", but gms run ignores health_cmd: for the member's check, set member_health_cmd"
-        }
-        Some(Caveat::IgnoredMemberCheck) => {
-            ", but a job ignores GMS_MEMBER_HEALTH_CMD: for the job's check, set GMS_HEALTH_CMD"
-        }
     };
     format!("{sources} is correct{but}")
 }
@@ -116,14 +108,15 @@ fn check_settings(
 ) -> Result<Option<Caveat>, Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
-    let mut all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
+    let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
+    let mut all = short_names::fall_back(all, &settings, false, |_| false);
     let refused = |error| Failure::usage(in_file(&sentence(error)));
     let matches = all.try_get_matches_from_mut(["run"]).map_err(refused)?;
     let mut args = RunArgs::from_arg_matches(&matches).map_err(refused)?;
     let doubts =
         [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
     doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
-    let caveat = warn_of_checks(file, &settings, &matches);
+    let caveat = warn_of_checks(file, &matches);
     let mut wrong = without_effect(&args);
     let warn_incomplete = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))
@@ -185,14 +178,10 @@ fn skip_files_in_new_dirs(args: &mut RunArgs, is_service: bool) {
     }
 }
 
-fn warn_of_checks(file: &str, settings: &Settings, matches: &ArgMatches) -> Option<Caveat> {
+fn warn_of_checks(file: &str, matches: &ArgMatches) -> Option<Caveat> {
     let warnings = doubts::of_checks(matches, None);
     warnings.iter().for_each(|warning| output::warn(&format!("{file}: {warning}")));
-    if doubts::is_check_ignored(settings, matches) {
-        Some(Caveat::IgnoredJobCheck)
-    } else {
-        (!warnings.is_empty()).then_some(Caveat::Doubtful)
-    }
+    (!warnings.is_empty()).then_some(Caveat::Doubtful)
 }
 
 /// Each setting with its value, and who set it.

@@ -1,5 +1,6 @@
 //! Files as editors save them, lists as people type them, and text that a terminal must not obey.
 
+mod checks;
 mod doubts;
 mod escapes;
 mod files;

@@ -2,11 +2,13 @@ use clap::FromArgMatches as _;
 
 use super::*;
 use crate::args::environment::without_variables;
-use crate::args::{Cli, Command as Asked, command};
+use crate::args::{Cli, Command as Asked, command, short_names};
 
 fn run(text: &str, args: &[&str]) -> Box<RunArgs> {
     let settings = Settings::parse(text).unwrap();
-    let command = command().mut_subcommand("run", |run| settings.apply(run));
+    let command = command().mut_subcommand("run", |run| {
+        short_names::fall_back(settings.apply(run), &settings, args.contains(&"--health-cmd"), |_| false)
+    });
     let matches = without_variables(command).try_get_matches_from([&["gms", "run"], args].concat()).unwrap();
     let Asked::Run(args) = Cli::from_arg_matches(&matches).unwrap().command else {
         panic!("run was asked for")
@@ -56,12 +58,15 @@ fn a_wrong_file_is_explained_with_its_line() {
 }
 
 #[test]
-fn a_jobs_check_is_not_the_members() {
+fn a_member_falls_back_on_the_short_names() {
     let check = |text: &str, flags: &[&str]| {
         run(text, flags).service.check().map(|(command, it)| (command, it.health_fall))
     };
-    let of_job = "health_cmd = 'job'\nhealth_fall = 9\n";
-    assert_eq!(check(of_job, &[]), None);
-    assert_eq!(check(of_job, &["--health-cmd", "own"]), Some(("own".into(), 1)));
+    let short = "health_cmd = 'short'\nhealth_fall = 9\n";
+    assert_eq!(check(short, &[]), Some(("short".into(), 9)));
+    assert_eq!(check(&format!("{short}member_health_fall = 2"), &[]), Some(("short".into(), 2)));
+    assert_eq!(check(&format!("{short}member_health_cmd = 'own'"), &[]), Some(("own".into(), 1)));
+    assert_eq!(check(short, &["--health-cmd", "own"]), Some(("own".into(), 1)));
+    assert_eq!(check("member_health_cmd = 'own'\nhealth_fall = 9", &[]), Some(("own".into(), 9)));
     assert_eq!(check("member_health_cmd = 'own'", &["--health-fall", "3"]), Some(("own".into(), 3)));
 }

@@ -20,6 +20,8 @@ use crate::output;
 const COMMAND: &str = "COMMAND";
 /// The variable with its health check.
 const CHECK: &str = "GMS_HEALTH_CMD";
+/// The variable with a member's check. The unit starts no member.
+const MEMBER_CHECK: &str = "GMS_MEMBER_HEALTH_CMD";
 
 /// Whether this text is a job's environment file, rather than a `gms.toml`, whose keys are in lower case.
 pub(super) fn is_one(bytes: &[u8]) -> bool {
@@ -74,8 +76,14 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure
             doubts.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
             (!doubts.is_empty()).then_some(Caveat::Doubtful)
         }
-        None => value("GMS_MEMBER_HEALTH_CMD").map(|_| Caveat::IgnoredMemberCheck),
+        None => None,
     };
+    // A file without a command may hold the variables of a member.
+    if value(COMMAND).is_some() && value(CHECK).is_none() && value(MEMBER_CHECK).is_some() {
+        let (line, _) = set[MEMBER_CHECK];
+        let cure = format!("for a job's check, rename it to {CHECK}; the member's belongs in gms.toml");
+        mistakes.push(at(line, &format!("{MEMBER_CHECK} has no effect here: {cure}")));
+    }
     if mistakes.is_empty() { Ok(caveat) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 

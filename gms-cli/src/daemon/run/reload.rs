@@ -23,8 +23,6 @@ pub(super) struct Files {
     http_secret: Option<(PathBuf, Secret)>,
     /// `gms.toml`, and what it said at the start.
     settings: Option<(PathBuf, Settings)>,
-    /// The remarks on the settings in use, which no reload changes.
-    lasting: Remarks,
 }
 
 impl Files {
@@ -33,19 +31,12 @@ impl Files {
         let http_secret = args.outside.http_secret.clone().filter(|file| file.is_file()).zip(http_secret);
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
         let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
-        let mut lasting = Remarks::default();
-        if args.ignores_check {
-            let what = "This member has no health check: it ignores health_cmd, which is for gms lead.";
-            let next =
-                "if that check is for the member, rename it to member_health_cmd (GMS_MEMBER_HEALTH_CMD)";
-            lasting.notes.push(warning("check_ignored", what, next));
-        }
-        Self { secrets, http_secret, settings, lasting }
+        Self { secrets, http_secret, settings }
     }
 
     /// Reads them at each SIGHUP. The channel has the remarks on the last time.
     pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Sender<Remarks> {
-        let remarks = watch::Sender::new(self.lasting.clone());
+        let remarks = watch::Sender::new(Remarks::default());
         let files = Arc::new(self);
         let sender = remarks.clone();
         tokio::spawn(async move {
@@ -64,7 +55,7 @@ impl Files {
 
     fn reload(&self) -> Remarks {
         let mut refusals = Vec::new();
-        let mut remarks = self.lasting.clone();
+        let mut remarks = Remarks::default();
         match &self.secrets {
             Some(secrets) => refusals.extend(secrets.reload().err()),
             None if self.http_secret.is_some() => {}

@@ -7,8 +7,6 @@ fn a_doubtful_setting_gets_only_a_warning() {
     let folder = Folder::new();
     let replica = format!("join = 'any:{}'\ntrust_dns = 0", free_addr());
     for (text, doubt) in [
-        ("health_cmd = 'true'", "set member_health_cmd"),
-        ("member_health_cmd = 'true'\nhealth_fall = 3", "set member_health_fall"),
         ("member_health_fall = 3", "no effect without member_health_cmd"),
         ("timeout = '2s'", "set member_timeout"),
         (&replica, "to turn it off, write off"),
@@ -20,23 +18,6 @@ fn a_doubtful_setting_gets_only_a_warning() {
         folder.says("config check", 0, doubt);
         folder.member("").wait_log(doubt);
     }
-    Member::spawn("a", folder.command(RUN).env("GMS_HEALTH_CMD", "true")).wait_log("GMS_MEMBER_HEALTH_CMD");
-}
-
-#[test]
-fn an_ignored_check_is_in_verdict_and_status() {
-    let folder = Folder::new();
-    folder.write("job.conf", "COMMAND=true\nGMS_MEMBER_HEALTH_CMD=false");
-    folder.says("config check job.conf", 0, "is correct, but a job ignores GMS_MEMBER_HEALTH_CMD");
-    folder.write("gms.toml", "health_cmd = 'false'");
-    folder.says("config check", 0, "gms.toml is correct, but gms run ignores health_cmd");
-    let member = folder.member("--member-timeout 1s");
-    eventually(&mut ask(&member, "status"), 0, "it ignores health_cmd");
-
-    // A reload replaces the other notes.
-    folder.write("gms.toml", "member_health_cmd = 'false'");
-    member.signal(Signal::HUP);
-    assert_has(&eventually(&mut ask(&member, "status"), 0, "A reload does not"), &["it ignores health_cmd"]);
 }
 
 #[test]
@@ -63,6 +44,8 @@ fn deliberate_settings_get_no_warning() {
     let folder = Folder::new();
     for text in [
         "health_cmd = 'true'\nhealth_fall = 3\nmember_health_cmd = 'true'",
+        "health_cmd = 'true'\nmember_health_fall = 3",
+        "member_health_cmd = 'true'\nhealth_fall = 3",
         "tag = ['a=x y', 'a=x y']\nhistory_file = './off'",
         "trust_dns = 'off'\njoin_timeout = 'never'\nhang_timeout = 'OFF'",
         "trust_dns = false",

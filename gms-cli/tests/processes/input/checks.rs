@@ -1,0 +1,50 @@
+//! Health checks as people write them. Each must follow its service, or be refused.
+
+use super::*;
+
+/// Adds a line to the file `ran` each time.
+const COUNT: &str = "echo >> ran";
+
+fn wait_for_verdict(member: &Member, verdict: &str) {
+    member.wait_answer("GET /v1/view", |view| {
+        let tags = &view["members"][0]["tags"];
+        tags["gms.health"] == verdict && tags["gms.unchecked"].is_null()
+    });
+}
+
+#[test]
+fn the_short_name_sets_a_members_check() {
+    for (command, file, variable) in [
+        (RUN, "health_cmd = 'false'", ""),
+        (RUN, "", "false"),
+        (RUN, "health_cmd = 'true'", "false"),
+        (RUN, "member_health_cmd = 'false'\nhealth_cmd = 'true'", "true"),
+        (&RUN.replace("run", "cron crontab --alone"), "health_cmd = 'false'", ""),
+    ] {
+        let folder = Folder::new();
+        folder.write("gms.toml", file);
+        folder.write_with_mode("crontab", 0o644, "@yearly true\n");
+        let member = Member::spawn("a", folder.command(command).env("GMS_HEALTH_CMD", variable));
+        wait_for_verdict(&member, "failing");
+    }
+}
+
+#[test]
+fn gms_lead_keeps_the_short_name_for_its_job() {
+    let folder = Folder::new();
+    folder.write("gms.toml", format!("health_cmd = '{COUNT}; false'"));
+    let lead = format!("{} -- true", RUN.replace("run", "lead x --alone"));
+    let mut member = Member::spawn("a", folder.command(&lead));
+    member.wait_event("joined");
+    wait_until("the job's check runs", || !folder.read("ran").is_empty());
+    assert!(member.get("/v1/config")["has_health_check"].is_null());
+}
+
+#[test]
+fn a_members_check_in_a_jobs_file_is_refused() {
+    let folder = Folder::new();
+    folder.write("job.conf", "COMMAND=true\nGMS_MEMBER_HEALTH_CMD=false");
+    folder.says("config check job.conf", 2, "rename it to GMS_HEALTH_CMD");
+    folder.write("member.conf", "GMS_MEMBER_HEALTH_CMD=false");
+    folder.says("config check member.conf", 0, "is correct");
+}
