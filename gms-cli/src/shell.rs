@@ -2,7 +2,10 @@
 //!
 //! Derived names depend on [`masked`] and [`commands`], so their results can't change.
 
-use std::path::Path;
+pub(crate) mod bash;
+mod code;
+
+pub(crate) use code::Code;
 
 /// Stands for each byte of such text. No line of a crontab has it.
 const MASK: char = '\0';
@@ -52,21 +55,6 @@ pub(crate) fn commands(masked: &str) -> impl Iterator<Item = Vec<&str>> {
     });
     // A number is what `2>&1` leaves.
     all.filter(|words| words.first().is_some_and(|word| word.parse::<u8>().is_err()))
-}
-
-pub(crate) fn is_dash(shell: &str) -> bool {
-    Path::new(shell).canonicalize().is_ok_and(|shell| shell.ends_with("dash"))
-}
-
-/// Whether it uses a feature of bash that dash lacks, other than `&>`.
-pub(crate) fn needs_bash(command: &str) -> bool {
-    let masked = masked(command);
-    // `[[` may follow an `if`.
-    let has_builtin =
-        commands(&masked).any(|words| is_among("source pushd shopt", words[0]) || words.contains(&"[["));
-    let has_operator = ["<(", ">(", "<<<", "|&", ">& /", ">&/"].iter().any(|sign| masked.contains(sign));
-    let has_random = ["$RANDOM", "{RANDOM}", "(RANDOM", "( RANDOM"].iter().any(|it| command.contains(it));
-    has_builtin || has_operator || (has_random && !masked.contains("bash"))
 }
 
 /// Whether it starts a process with `&`, and does not wait for it.

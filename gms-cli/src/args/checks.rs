@@ -22,18 +22,14 @@ const SEARCHES_MAX: usize = 16;
 ///
 /// `own_line` is the command line of the `gms` that runs it, if known. `variable` can set the check instead.
 pub(crate) fn doubts(check: &str, own_line: Option<&str>, variable: &str) -> Vec<String> {
-    let mut doubts = Vec::from_iter(of_syntax(check, shell::is_dash("/bin/sh")).map(String::from));
+    let mut doubts = Vec::from_iter(of_syntax(check).map(String::from));
     doubts.extend(of_searches(check, own_line, variable));
     doubts
 }
 
-fn of_syntax(check: &str, is_dash: bool) -> Option<&'static str> {
+fn of_syntax(check: &str) -> Option<&'static str> {
     let masked = shell::masked(check);
-    if is_dash && masked.contains("&>") {
-        Some("/bin/sh takes &> for &, so the health check's exit code is lost: write >FILE 2>&1")
-    } else if is_dash && shell::needs_bash(check) {
-        Some("the health check needs bash, and /bin/sh is dash: write bash -c '…', or name a script")
-    } else if masked.trim_end().ends_with('&') && shell::leaves_work(&masked) {
+    if masked.trim_end().ends_with('&') && shell::leaves_work(&masked) {
         Some("the health check ends with &, so its exit code is lost: run it in the foreground")
     } else {
         None
@@ -249,16 +245,7 @@ mod tests {
 
     #[test]
     fn a_lost_exit_code_gets_a_warning() {
-        for (check, under_dash, under_bash) in [
-            ("curl -f URL &>/dev/null", true, false),
-            ("if [[ -e down ]]; then exit 1; fi", true, false),
-            ("curl -f URL >/dev/null 2>&1 &", true, true),
-            ("curl -f 'URL?a&>b' >/dev/null 2>&1 && true", false, false),
-            ("bash -c 'curl -f URL &>/dev/null'", false, false),
-            ("curl -f URL & wait $!", false, false),
-        ] {
-            let warns = [true, false].map(|is_dash| of_syntax(check, is_dash).is_some());
-            assert_eq!(warns, [under_dash, under_bash], "{check}");
-        }
+        assert!(of_syntax("curl -f URL >/dev/null 2>&1 &").is_some());
+        assert!(of_syntax("curl -f URL & wait $!").is_none());
     }
 }

@@ -9,6 +9,7 @@ use clap::builder::BoolishValueParser;
 
 use super::{At, Secret, values};
 use crate::exit::Failure;
+use crate::shell::bash;
 
 const LOCK_END: &str = "\
 Examples:
@@ -84,6 +85,7 @@ impl LockArgs {
         }
         let Some(command) = &self.command else { return Ok(self.program.clone()) };
         let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        Ok(vec![shell.unwrap_or_else(|| "/bin/sh".into()), "-c".into(), command.clone()])
+        let program = [shell.unwrap_or_else(|| bash::SH.into()), "-c".into(), command.clone()];
+        bash::correct(&program).map_err(Failure::usage)
     }
 }

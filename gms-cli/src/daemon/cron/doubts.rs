@@ -15,19 +15,9 @@ pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     // `masked` hides quoted text, so signs in it are real shell syntax.
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
     let commands: Vec<_> = shell::commands(&masked).collect();
-    let is_dash = shell::is_dash(task.entry.variable("SHELL").unwrap_or("/bin/sh"));
     let is_housekeeping =
         |word: &&str| is_among(HOUSEKEEPING, word.trim_end_matches('/').rsplit('/').next().unwrap_or(word));
     let rules = [
-        (
-            is_dash && masked.contains("&>"),
-            "this shell takes &> for &, so the command goes to the background and its exit code is lost: \
-             write >FILE 2>&1, or set SHELL=/bin/bash",
-        ),
-        (
-            is_dash && shell::needs_bash(command),
-            "the command needs bash, and its shell is dash: set SHELL=/bin/bash above it",
-        ),
         (
             shell::leaves_work(&masked) && task.entry.options.wait_for_background != Some(true),
             "gms kills what a command leaves in the background, after stop-timeout: \

@@ -8,6 +8,7 @@ use std::process::Command;
 use serde::{Deserialize, Serialize};
 
 use super::user::{self, Identity};
+use crate::shell::bash;
 
 const DAY_US: u64 = 24 * 3600 * 1_000_000;
 
@@ -46,7 +47,13 @@ impl Launch {
         }
         // System users often have a home that does not exist.
         std::env::set_current_dir(variable("HOME")).or_else(|_| std::env::set_current_dir("/"))?;
-        let mut shell = Command::new(variable("SHELL"));
+        let chosen = bash::shell_for(&self.command, variable("SHELL"));
+        let chosen = chosen.map_err(|why| io::Error::other(format!("the command {why}")))?;
+        let mut shell = Command::new(chosen);
+        if chosen != variable("SHELL") {
+            // `echo` then reads backslashes as in dash, so the line prints what it did under cron.
+            shell.args(["-O", "xpg_echo"]);
+        }
         shell
             .args(["-c", &self.command])
             .env_clear()

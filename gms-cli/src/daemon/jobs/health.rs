@@ -22,6 +22,7 @@ use super::thread::on_own_thread;
 use crate::args::HealthArgs;
 use crate::daemon::hook::{Failed, Hook, Leftovers};
 use crate::daemon::{executable, inherited};
+use crate::shell::bash;
 
 /// The least time until a failing check is logged again, if it ends in another way.
 const NEW_ENDING_AFTER: Duration = Duration::from_secs(5);
@@ -199,7 +200,7 @@ async fn warn_of_killed_work(subject: &Subject, mut counts: mpsc::UnboundedRecei
             tracing::warn!(
                 role = subject.role(),
                 "the health check left a process in the background, so gms killed it and its result is lost: \
-                 run it in the foreground, and write >FILE 2>&1 instead of &>FILE"
+                 run it in the foreground, and begin a script that has &>FILE with #!/bin/bash"
             );
             break;
         }
@@ -215,7 +216,14 @@ async fn check(
     timeout: Duration,
     killed: mpsc::UnboundedSender<usize>,
 ) -> Result<(), Failed> {
-    let mut command = Command::new("/bin/sh");
+    // The start has made sure that bash is there, but it may have been removed since.
+    let shell = bash::shell_for(text, bash::SH).map_err(|why| Failed {
+        why: format!("the health check {why}"),
+        exit_code: None,
+        stdout: None,
+        stderr: None,
+    })?;
+    let mut command = Command::new(shell);
     command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
     command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);
     // These variables keep the check from being killed as a leftover of the job's program.

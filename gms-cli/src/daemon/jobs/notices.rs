@@ -15,6 +15,7 @@ use super::job::Job;
 use super::member::Member;
 use crate::daemon::hook::{Hook, Leftovers};
 use crate::schedule::timestamp;
+use crate::shell::bash;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -61,14 +62,15 @@ pub(super) async fn deliver(
         ("GMS_COUNT", notice.count.to_string()),
         ("GMS_RAN_ON", run.member),
     ];
+    let program = bash::shell_for(&script, bash::SH)?;
     let mut command = if let Some(line) = crontab_line {
         // This shell has the line's user and environment, and starts in `/`. It changes to the home
         // directory itself, so that a hung file system can't block `gms`.
-        let mut shell = line.hook("/bin/sh".as_ref());
+        let mut shell = line.hook(program.as_ref());
         shell.arg("-c").arg(format!("cd 2>/dev/null; {script}"));
         shell
     } else {
-        let mut shell = Command::new("/bin/sh");
+        let mut shell = Command::new(program);
         // Restore the variables that the dynamic loader hid from `gms`.
         shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]).process_group(0);
         shell

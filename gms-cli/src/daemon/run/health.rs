@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use crate::args::RunArgs;
 use crate::daemon::jobs::{Checker, Subject};
 use crate::exit::{Failure, no_thread};
+use crate::shell::bash;
 
 /// The pause after the member has refused the tag.
 const RETRY: Duration = Duration::from_millis(100);
@@ -36,6 +37,12 @@ pub(super) fn add_tag(builder: Builder, args: &RunArgs) -> Result<Builder, Failu
     } else {
         Ok(builder.reports_health())
     }
+}
+
+/// Refuses a check that needs a bash which this host lacks.
+pub(crate) fn check_shell(args: &RunArgs) -> Result<(), Failure> {
+    let text = args.service.check().map(|(text, _)| text);
+    bash::require("the member's health check", text.as_deref()).map_err(Failure::usage)
 }
 
 pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Option<Checker>, Failure> {

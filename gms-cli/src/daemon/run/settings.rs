@@ -17,6 +17,7 @@ use crate::exit::{Failure, config_sentence, no_thread};
 /// Refuses what is out of bounds, before anything is opened.
 pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     check_bounds(args)?;
+    health::check_shell(args)?;
     access::validate(args)?;
     check_hook_writers(args)?;
     // A script that exists but can't start is only a warning: such settings have always started a member.

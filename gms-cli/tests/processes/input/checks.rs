@@ -48,3 +48,36 @@ fn a_members_check_in_a_jobs_file_is_refused() {
     folder.write("member.conf", "GMS_MEMBER_HEALTH_CMD=false");
     folder.says("config check member.conf", 0, "is correct");
 }
+
+#[test]
+fn a_check_that_needs_bash_gets_it() {
+    let folder = Folder::new();
+    let mut run = folder.command(&format!("{RUN} --health-interval 20ms"));
+    let member = Member::spawn("a", run.args(["--health-cmd", "test -e up &>/dev/null"]));
+    wait_for_verdict(&member, "failing");
+    folder.write("up", "");
+    wait_for_verdict(&member, "passing");
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn a_text_that_needs_a_missing_bash_is_refused() {
+    let folder = Folder::new();
+    folder.write_with_mode("crontab", 0o644, "@daily true &>log\n");
+    folder.write("member.toml", "health_cmd = 'true &>log'");
+    let hide = "for file in /bin/bash /usr/bin/bash /usr/local/bin/bash; do \
+                test ! -f $file || mount --bind /dev/null $file; done";
+    gms_lab::require(&["unshare", "-rm", "sh", "-ec", &format!("realpath /bin/sh | grep dash; {hide}")]);
+    for line in [
+        "run --bind 127.0.0.1:0 --http off --config member.toml",
+        "config check member.toml",
+        "lead x --at unix:absent --health-cmd 'true &>log' -- true",
+        "lead x --at unix:absent --schedule @daily --on-failure 'true &>log' -- true",
+        "lead x --at unix:absent -- /bin/sh -c 'true &>log'",
+        "cron crontab --check",
+    ] {
+        let script = format!("{hide}; exec \"$0\" {line}");
+        let mut command = build("unshare", &["-rm", "sh", "-ec", &script, env!("CARGO_BIN_EXE_gms")]);
+        says(command.current_dir(folder.dir()), 2, "install bash, or do without &>");
+    }
+}

@@ -128,6 +128,30 @@ fn another_users_job_starts_as_under_cron() {
     starts_as_under_cron("nobody");
 }
 
+#[test]
+fn a_line_and_its_hook_get_bash_if_they_need_it() {
+    let host = Host::start();
+    let lines = r#"# gms: on-failure='echo $GMS_EXIT_CODE &> code'
+@every 1s sh -c 'exit 7' &>/dev/null
+@every 1s sleep $((RANDOM * 0)); echo 'a\tb' > with-bash
+@every 1s echo "$0" 'a\tb' '&>' > with-sh"#;
+    host.crontab("b", lines);
+    let _cron = host.spawn("gms cron b --at $GMS_AT");
+    host.wait_for("code", "7");
+    let echoed = host.expect(r#"/bin/sh -c 'echo "$0"' 'a\tb'"#, 0, "");
+    host.wait_for("with-bash", &echoed);
+    host.wait_for("with-sh", &format!("/bin/sh {} &>", echoed.trim()));
+}
+
+#[test]
+fn the_command_of_a_unit_gets_bash_if_it_needs_it() {
+    let host = Host::start();
+    host.expect("gms lead x --at $GMS_AT --exit -- /bin/sh -c '(exit 7) &>/dev/null'", 7, "");
+    host.expect("gms lock y -c '(exit 7) &>/dev/null'", 7, "");
+    let _follower = host.spawn("gms members --watch -- /bin/sh -c 'cat &> list'");
+    host.wait_for("list", "127.0.0.1");
+}
+
 fn starts_as_under_cron(user: &str) {
     let host = Host::start();
     let command =

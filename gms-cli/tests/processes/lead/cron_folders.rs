@@ -123,13 +123,10 @@ fn check_warns_of_what_was_not_meant() {
         host.crontab("b", lines);
         host.expect("TZ=UTC gms cron b --check", 0, text);
     };
-    host.expect("cp /bin/sh dash", 0, "");
     for (lines, warning) in [
         ("@daily sleep $((RANDOM % 30))", "first %"),
         ("@daily git log --format=%h", "first %"),
         ("@daily echo 'a", "not closed"),
-        ("SHELL=./dash\n@daily sleep $((RANDOM \\% 30))", "needs bash"),
-        ("SHELL=./dash\n@daily ./work &> /dev/null", "takes &> for &"),
         ("@daily ./work >log 2>&1 &", "wait-for-background"),
         ("@daily some-user ./work", "add --system"),
         ("@daily /no/such/program", "can't be run"),
