@@ -63,6 +63,9 @@ impl Expression {
     }
 
     fn every(period: &str) -> Result<Self, String> {
+        if let Some(mistake) = months(period) {
+            return Err(mistake);
+        }
         let fits =
             |period: &Duration| !period.is_zero() && period.subsec_nanos() == 0 && *period <= PERIOD_MAX;
         let period = humantime::parse_duration(period).ok().filter(fits);
@@ -116,12 +119,12 @@ pub(crate) fn split_zone(text: &str) -> (Option<&str>, &str) {
     (Some(zone), rest.trim_start())
 }
 
-/// Returns a warning if a duration has the unit `M`, which people take for minutes.
+/// Returns an error if a duration has the unit `M`, which people take for minutes.
 pub(crate) fn months(text: &str) -> Option<String> {
-    let time = text.trim().trim_start_matches("@every");
+    let time = text.trim();
     let has_months = time.split(|c: char| !c.is_ascii_alphabetic()).any(|unit| unit == "M");
     (has_months && humantime::parse_duration(time).is_ok())
-        .then(|| format!("the M in {:?} means months: write m for minutes, or d for days", text.trim()))
+        .then(|| format!("the M in {time:?} means months: write m for minutes, or spell out months"))
 }
 
 /// Returns a warning if a step is longer than its field, as in `*/90`. It then matches only the field's first value.

@@ -3,11 +3,11 @@
 //! There are two kinds. The shell may send the real work to the background, and exit with 0. Or the check
 //! searches the command lines of all processes, and finds its pattern in that of `gms` or of its own `grep`.
 //!
-//! A sound check must get no warning. So a search with any option that is unknown here counts as sound.
+//! A sound check must never be refused. So a search with any option that is unknown here counts as sound.
 
 use regex::{Regex, RegexBuilder};
 
-use crate::shell;
+use crate::shell::{self, Code, is_among};
 
 /// Matches a program that searches command lines, where a command begins. So it skips `ssh HOST pgrep`.
 const SEARCH: &str =
@@ -18,35 +18,75 @@ const PS_WITH_ARGUMENTS: &str =
 /// Bounds the time that a huge command takes.
 const SEARCHES_MAX: usize = 16;
 
-/// Returns the warnings about a `check`.
-///
-/// `own_line` is the command line of the `gms` that runs it, if known. `variable` can set the check instead.
-pub(crate) fn doubts(check: &str, own_line: Option<&str>, variable: &str) -> Vec<String> {
-    let mut doubts = Vec::from_iter(of_syntax(check).map(String::from));
-    doubts.extend(of_searches(check, own_line, variable));
-    doubts
-}
+/// Matches the end of a check such as `curl URL?a=1&b=2`. Its last command is the assignment, which always succeeds.
+const UNQUOTED_QUERY: &str = r"[^\s&]&\w+=[^\s;|]*(\s+\d?>\s*\S+)*\s*(\|\|\s*exit\s*\d*\s*)?$";
+/// The words with which a shell may end before its last command.
+const EARLY_ENDS: &str = "exit return exec eval kill set trap source .";
 
-fn of_syntax(check: &str) -> Option<&'static str> {
-    let masked = shell::masked(check);
-    if masked.trim_end().ends_with('&') && shell::leaves_work(&masked) {
-        Some("the health check ends with &, so its exit code is lost: run it in the foreground")
-    } else {
-        None
+/// Refuses a check that can't follow its service. The error names the cure, and not the text, which may hold secrets.
+pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
+    let syntax = Code::read(check).syntax;
+    if syntax.contains('&') && Regex::new(UNQUOTED_QUERY).expect("the pattern is valid").is_match(&syntax) {
+        return Err("the & in the health check's URL sends it to the background: put the URL in quotes");
     }
-}
-
-fn of_searches(check: &str, own_line: Option<&str>, variable: &str) -> Option<String> {
-    let starts = Regex::new(SEARCH).expect("the pattern is valid");
-    let starts = starts.captures_iter(check).filter_map(|found| Some(found.get(1)?.start()));
-    let searches =
-        Vec::from_iter(starts.take(SEARCHES_MAX).filter_map(|start| Search::read(&check[start..])));
-    if searches.iter().any(Search::finds_its_grep) {
-        return Some(
-            "the health check's grep finds itself in the list of ps: write its pattern like '[s]hop'".into(),
+    if ends_in_background(&syntax) {
+        return Err("the health check ends with &, so its exit code is lost: remove the &");
+    }
+    let finds_its_grep = |start: usize| {
+        decides(check, &syntax, start) && Search::read(&check[start..]).is_some_and(|it| it.finds_its_grep())
+    };
+    if starts(&syntax).into_iter().any(finds_its_grep) {
+        return Err(
+            "the health check's grep finds itself in the list of ps: write its pattern like '[s]hop'",
         );
     }
-    let own_line = own_line?;
+    Ok(())
+}
+
+/// Whether the shell always exits with 0, because it does not wait for the last command.
+fn ends_in_background(syntax: &str) -> bool {
+    let Some(rest) = syntax.trim_end_matches([' ', '\t', '\n', ';', ')', '}']).strip_suffix('&') else {
+        return false;
+    };
+    // What stands before the last command may give the verdict, as in `test -e up || exit 1; logger up &`.
+    let earlier = rest.rfind([';', '\n']).map_or("", |end| &rest[..end]);
+    let may_end_early =
+        earlier.split([' ', '\t', '\n', ';', '&', '|']).any(|word| is_among(EARLY_ENDS, word));
+    // In `a && (b &)`, the first command gives it.
+    let is_whole_list = syntax.trim_end().ends_with('&') || rest.trim_start().rfind(['(', '{']) == Some(0);
+    is_whole_list && !may_end_early && !rest.ends_with('&')
+}
+
+/// Where each search begins.
+fn starts(syntax: &str) -> Vec<usize> {
+    let search = Regex::new(SEARCH).expect("the pattern is valid");
+    let starts = search.captures_iter(syntax).filter_map(|found| Some(found.get(1)?.start()));
+    starts.take(SEARCHES_MAX).collect()
+}
+
+/// Whether the check asks only if the pipeline at `start` finds anything. Otherwise it may sort the lines later.
+fn decides(check: &str, syntax: &str, start: usize) -> bool {
+    if shell::masked(check).get(start..).is_none_or(|rest| rest.starts_with('\0')) {
+        // It is in a substitution.
+        return [r#"-n "$("#, r#"-z "$("#].iter().any(|test| check[..start].ends_with(test));
+    }
+    let rest =
+        syntax[start..].replace("2>&1", "").replace("&>", ">").replace("> ", ">").replace(">/dev/null", "");
+    let end = [";", "\n", "&&", "||"].iter().filter_map(|sign| rest.find(sign)).min().unwrap_or(rest.len());
+    let (pipeline, after) = rest.split_at(end);
+    let mut next = after.split([' ', '\t', '\n', ';']).filter(|word| !word.is_empty());
+    match (next.next(), next.next()) {
+        (None, _) => true,
+        _ if pipeline.contains('>') => false,
+        (Some("||"), Some("true" | ":")) => false,
+        (Some(word), _) => is_among("&& || then", word),
+    }
+}
+
+/// Warns if `check` finds `own_line`, the command line of the `gms` that runs it. `variable` can set the check instead.
+pub(super) fn doubt(check: &str, own_line: &str, variable: &str) -> Option<String> {
+    let starts = starts(&Code::read(check).syntax);
+    let searches = Vec::from_iter(starts.into_iter().filter_map(|start| Search::read(&check[start..])));
     let search = searches.iter().find(|search| search.finds(own_line))?;
     let cure = if search.finds(&own_line.replace(check, "")) {
         "search for the program's name alone, as with pidof, or begin the pattern with ^".into()
@@ -61,7 +101,7 @@ fn of_searches(check: &str, own_line: Option<&str>, variable: &str) -> Option<St
 struct Search {
     /// A line is found if it passes all.
     filters: Vec<Filter>,
-    /// The command lines of its `grep` processes. A search that counts lines has none, as it may allow for them.
+    /// The command lines of its `grep` processes. A search that goes on with a count has none, as it may allow for them.
     greps: Vec<String>,
 }
 
@@ -91,9 +131,9 @@ impl Search {
         }
         let mut search = Self { filters: Vec::new(), greps: Vec::new() };
         let mut counts = false;
-        for words in later {
+        for (place, words) in (1..).zip(later) {
             let (letters, operands) = split_options(&words[1..]);
-            counts |= words[0] == "wc" || letters.contains('c');
+            counts |= words[0] == "wc" || (letters.contains('c') && place < later.len());
             match (words[0].as_str(), &operands[..]) {
                 ("wc", _) => continue,
                 ("grep", [pattern]) => search.filters.push(Filter::of_grep(&letters, pattern)?),
@@ -131,7 +171,8 @@ impl Filter {
         // These signs mean something else in a basic regular expression.
         let is_extended = letters.contains('E') || !pattern.contains(['|', '+', '?', '(', '{']);
         // `ps` prints other columns first, which an anchor would match.
-        if !is_extended || pattern.starts_with('^') || !has_only(letters, "Eciqsv") {
+        // A `$` may also begin a variable.
+        if !is_extended || pattern.starts_with('^') || pattern.contains('$') || !has_only(letters, "Eciqsv") {
             return None;
         }
         Self::new(pattern, letters)
@@ -194,7 +235,7 @@ mod tests {
     use super::*;
 
     fn as_flag(check: &str) -> Option<String> {
-        of_searches(check, Some(&format!("gms run --tag service=web --health-cmd {check}")), "VARIABLE")
+        doubt(check, &format!("gms run --tag service=web --health-cmd {check}"), "VARIABLE")
     }
 
     #[test]
@@ -208,8 +249,6 @@ mod tests {
             ("/usr/lib/nagios/plugins/check_procs -c 1: -a shop.py", "VARIABLE"),
             ("pgrep -f '[w]eb'", "pidof"),
             ("ps aux | grep -q '[w]eb'", "pidof"),
-            ("ps aux | grep shop", "[s]hop"),
-            ("if ps -eo pid,args | grep -qi shop; then true; else false; fi", "[s]hop"),
         ] {
             assert!(
                 as_flag(check).is_some_and(|doubt| doubt.contains(cure)),
@@ -239,13 +278,51 @@ mod tests {
         ] {
             assert_eq!(as_flag(check), None, "{check}");
         }
-        assert_eq!(of_searches("pgrep -f shop", Some("gms run"), ""), None);
-        assert_eq!(of_searches("test $(ps aux | grep -c shop) -gt 1", Some("gms run"), ""), None);
+        assert_eq!(doubt("pgrep -f shop", "gms run", ""), None);
     }
 
     #[test]
-    fn a_lost_exit_code_gets_a_warning() {
-        assert!(of_syntax("curl -f URL >/dev/null 2>&1 &").is_some());
-        assert!(of_syntax("curl -f URL & wait $!").is_none());
+    fn a_check_that_cannot_follow_its_service_is_refused() {
+        for (check, cure) in [
+            ("curl -f URL >/dev/null 2>&1 &", "remove the &"),
+            ("cd /srv; curl -f URL || exit 1 & # fast", "remove the &"),
+            ("(curl -f URL &)", "remove the &"),
+            ("curl -f URL?a=1&b=2 >/dev/null 2>&1 || exit 1", "in quotes"),
+            ("ps aux | grep shop", "[s]hop"),
+            ("ps -ef | grep -c shop &>/dev/null || exit 1", "[s]hop"),
+            ("if ps -eo pid,args | grep -qi shop; then true; else false; fi", "[s]hop"),
+            (r#"test -n "$(ps aux | grep shop)""#, "[s]hop"),
+        ] {
+            assert!(refuse(check).is_err_and(|why| why.contains(cure)), "{check}");
+        }
+    }
+
+    #[test]
+    fn a_sound_check_is_accepted() {
+        for check in [
+            "curl -f URL & wait $!",
+            "curl -f 'URL?a=1&b=2' &&c=3",
+            "curl -f URL&pid=$!; wait $pid",
+            "curl -f URL & # start\nwait $!",
+            "curl -f URL?a=b\\&",
+            "curl -f URL || exit 1; logger up &",
+            "set -e\ncurl -f URL\nlogger up &",
+            "curl -f URL && (logger up &)",
+            "ps -e | grep shop",
+            "ps aux | grep '[s]hop'",
+            "ps aux | grep shop 2>&1 | grep -v grep",
+            r#"ps aux | grep shop | grep -v "$SELF""#,
+            "ps aux | grep shop | awk '$1 == \"www\"' | grep .",
+            "ps aux | grep -c shop | grep -qv 1",
+            "test $(ps aux | grep -c shop) -gt 1",
+            r#"all=$(ps aux | grep shop) && echo "$all" | grep -v grep"#,
+            "ps aux | grep shop > list && grep -v grep list",
+            "ps aux | grep shop; curl -f URL",
+            "echo 'a; ps aux | grep shop'",
+            "ps aux | grep 'é(",
+            "ps aux |",
+        ] {
+            assert_eq!(refuse(check), Ok(()), "{check}");
+        }
     }
 }

@@ -80,7 +80,7 @@ pub(crate) struct MembersArgs {
     #[arg(long)]
     pub(crate) skip_failing: bool,
     /// Also run the program after this long without a change, to repair its target
-    #[arg(long, requires = "program", value_name = "TIME", value_parser = super::job::some_time, hide_short_help = true)]
+    #[arg(long, requires = "program", value_name = "TIME", value_parser = super::values::some_time, hide_short_help = true)]
     pub(crate) resync: Option<Duration>,
     /// With --watch: program to run at the start and after each change
     ///

@@ -117,7 +117,7 @@ impl CronArgs {
 #[command(next_help_heading = "For each job, unless its comment says otherwise")]
 pub(crate) struct JobOptions {
     /// Stop a run that takes longer than this [default: never]
-    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) run_timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) attempts: AttemptArgs,
@@ -127,13 +127,13 @@ pub(crate) struct JobOptions {
     #[arg(long, env = "GMS_ON_FAILURE", value_name = "COMMAND", value_parser = notice_command, hide_short_help = true)]
     pub(crate) on_failure: Option<String>,
     /// How long the program may take to end after SIGTERM [default: 10s]
-    #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
+    #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) stop_timeout: Option<Duration>,
     /// Don't repeat a run whose host failed
     #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
     pub(crate) no_retry: Option<bool>,
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM [default: 0s]
-    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", value_parser = values::plain_duration, hide_short_help = true)]
+    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) finish_timeout: Option<Duration>,
     /// Count a run as done if it exits with 0 after SIGTERM
     #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]

@@ -1,6 +1,6 @@
 //! Finds *doubts*: warnings about settings that are valid, but probably don't do what the user meant.
 //!
-//! Earlier releases accepted these values, so they can't become errors. Each function checks one kind of input, and
+//! Each of these values may be meant, so none is an error. Each function checks one kind of input, and
 //! returns the sentences to show.
 
 use clap::parser::ValueSource;
@@ -18,10 +18,6 @@ pub(super) fn of_flags(root: &Command, matches: &ArgMatches) -> Vec<String> {
         return Vec::new();
     };
     let value = |id: &str| Some(matches.try_get_raw(id).ok()??.next()?.to_string_lossy().into_owned());
-    // A duration in months is a likely mistake elsewhere, but certificates do last that long.
-    if command.get_name() == "certs" {
-        return Vec::new();
-    }
     // The subcommand may have a subcommand of its own.
     let mut doubts = of_flags(command, matches);
     doubts.extend(of_values(command, matches));
@@ -59,7 +55,7 @@ pub(crate) fn of_values(command: &Command, matches: &ArgMatches) -> Vec<String> 
                     "{value} turns it on, and vouches that DNS is never out of date: to turn it off, write off"
                 )]
             }
-            "TIME" | "WHEN" => of_value(&value),
+            "WHEN" => Vec::from_iter(of_schedule(&value)),
             "FILE" | "DIR" | "PATH" if values::is_off(&value) || values::switch(&value).is_ok() => {
                 vec![format!(
                     "{value} is read as a path, not as a switch: leave the setting out, or write ./{value}"
@@ -100,21 +96,19 @@ fn is_given(settings: &Settings, matches: &ArgMatches, key: &str) -> bool {
         || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
 }
 
-/// Reads the health checks. `own_line` is the command line of the `gms` that runs them, if it is known.
-pub(crate) fn of_checks(matches: &ArgMatches, own_line: Option<&str>) -> Vec<String> {
+/// Reads the health checks. `own_line` is the command line of the `gms` that runs them.
+pub(super) fn of_checks(matches: &ArgMatches, own_line: &str) -> Vec<String> {
     let value = |id: &str| matches.try_get_raw(id).ok()??.next()?.to_str();
     // With `--at`, another process is the member. An `at` from elsewhere is only for `gms lock`.
     let is_client = value("at").is_some() && matches.value_source("at") == Some(ValueSource::CommandLine);
     let keys = if is_client { &["health_cmd"][..] } else { &["health_cmd", "member_health_cmd"] };
-    let of_key =
-        |key: &&str| Some(checks::doubts(value(key)?, own_line, &format!("GMS_{}", key.to_uppercase())));
-    keys.iter().filter_map(of_key).flatten().collect()
+    let of_key = |key: &&str| checks::doubt(value(key)?, own_line, &format!("GMS_{}", key.to_uppercase()));
+    keys.iter().filter_map(of_key).collect()
 }
 
-/// Checks a duration or a schedule for a unit of months, and for a misleading cron step (`*/N`).
-pub(crate) fn of_value(value: &str) -> Vec<String> {
-    let (_, value) = schedule::split_zone(value);
-    schedule::months(value).into_iter().chain(schedule::step_doubt(value)).collect()
+/// Checks a schedule for a misleading cron step (`*/N`).
+pub(crate) fn of_schedule(value: &str) -> Option<String> {
+    schedule::step_doubt(schedule::split_zone(value).1)
 }
 
 /// Warns if an environment variable names a zone, which a schedule without `--time-zone` ignores.

@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 use gms_text::limits;
 use jiff::tz::TimeZone;
 
-use super::values;
+use super::{checks, values};
 use crate::schedule::{self, Expression};
 
 #[derive(Args, Clone, Debug)]
@@ -23,7 +23,7 @@ pub(crate) struct ScheduleArgs {
     #[arg(long, env = "GMS_TIME_ZONE", value_name = "ZONE", default_value = "UTC", value_parser = schedule::time_zone, hide_short_help = true)]
     pub(crate) time_zone: TimeZone,
     /// Stop a run that takes longer than this [default: never]
-    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_RUN_TIMEOUT", value_name = "TIME", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) run_timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) attempts: AttemptArgs,
@@ -41,7 +41,7 @@ pub(crate) struct ScheduleArgs {
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM
     ///
     /// A second signal ends the wait.
-    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", default_value = "0s", value_parser = values::plain_duration, hide_short_help = true)]
+    #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", default_value = "0s", value_parser = values::duration, hide_short_help = true)]
     pub(crate) finish_timeout: Duration,
     /// Count a run as done if it exits with 0 after SIGTERM
     ///
@@ -74,10 +74,10 @@ pub(crate) struct AttemptArgs {
     #[arg(long, env = "GMS_RETRIES", value_name = "N", value_parser = value_parser!(u32).range(..=1000), hide_short_help = true)]
     pub(crate) retries: Option<u32>,
     /// Pause before the first retry; it doubles each time, up to an hour [default: 10s]
-    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_RETRY_DELAY", value_name = "TIME", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) retry_delay: Option<Duration>,
     /// Count a time as missed instead of starting it later than this [default: never]
-    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::plain_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_START_WITHIN", value_name = "TIME", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) start_within: Option<Duration>,
 }
 
@@ -90,10 +90,10 @@ pub(crate) struct HealthArgs {
     #[arg(long, env = "GMS_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     pub(crate) health_cmd: Option<String>,
     /// Time from the start of one check to the next
-    #[arg(long, env = "GMS_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) health_interval: Duration,
     /// A check that takes longer is killed, and has failed
-    #[arg(long, env = "GMS_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) health_timeout: Duration,
     /// Number of failed checks in a row that make this host unhealthy
     #[arg(long, env = "GMS_HEALTH_FALL", value_name = "N", default_value = "1", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
@@ -115,10 +115,10 @@ pub(crate) struct MemberHealthArgs {
     #[arg(long, env = "GMS_MEMBER_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     member_health_cmd: Option<String>,
     /// Time from the start of one check to the next
-    #[arg(long, env = "GMS_MEMBER_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_MEMBER_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]
     member_health_interval: Duration,
     /// A check that takes longer is killed, and has failed
-    #[arg(long, env = "GMS_MEMBER_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = some_time, hide_short_help = true)]
+    #[arg(long, env = "GMS_MEMBER_HEALTH_TIMEOUT", value_name = "TIME", default_value = "5s", value_parser = values::some_time, hide_short_help = true)]
     member_health_timeout: Duration,
     /// Number of failed checks in a row that mark this member as failing
     #[arg(long, env = "GMS_MEMBER_HEALTH_FALL", value_name = "N", default_value = "1", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
@@ -142,13 +142,10 @@ impl MemberHealthArgs {
     }
 }
 
-pub(super) fn some_time(text: &str) -> Result<Duration, String> {
-    let time = values::duration(text)?;
-    if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
-}
-
 fn shell_command(text: &str) -> Result<String, String> {
-    command(text, "an empty check would always pass")
+    let check = command(text, "an empty check would always pass")?;
+    checks::refuse(&check)?;
+    Ok(check)
 }
 
 pub(super) fn notice_command(text: &str) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! The command line: commands, flags and environment variables.
 
-pub(crate) mod checks;
+mod checks;
 mod client;
 mod config;
 mod cron;
@@ -101,7 +101,7 @@ impl Cli {
         warnings.extend(timeout::doubt(&matches));
         if let Some(("run" | "doctor" | "lead" | "cron", matches)) = matches.subcommand() {
             let own_line = Vec::from_iter(args.iter().map(|arg| arg.to_string_lossy())).join(" ");
-            warnings.extend(doubts::of_checks(matches, Some(&own_line)));
+            warnings.extend(doubts::of_checks(matches, &own_line));
         }
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;

@@ -237,7 +237,7 @@ pub(crate) struct MemberArgs {
     ///
     /// You vouch that each DNS answer lists all running replicas, and is at most this old. Otherwise two
     /// clusters may act.
-    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", default_value = "off", value_parser = values::or_off(values::plain_duration), hide_short_help = true)]
+    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", default_value = "off", value_parser = values::or_off(values::duration), hide_short_help = true)]
     pub(crate) trust_dns: OrOff,
     /// When two clusters of replicas that meet become one [default: auto, or always with --members-only]
     ///

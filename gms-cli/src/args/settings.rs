@@ -160,6 +160,10 @@ impl Settings {
             let values = values(&value).ok_or_else(|| (line, unusable(&key, &value)))?;
             check(arg, &values).map_err(|wrong| (line, wrong))?;
             if let Some(kind) = wrong_kind(arg, &value) {
+                // `true` would always pass, and a list would be joined with commas.
+                if is_check(arg) && (value.is_bool() || values.len() > 1) {
+                    return Err((line, format!("{key} is {kind}: write one shell command in quotes")));
+                }
                 let read = values.join(",");
                 settings.mistakes.push(format!(
                     "line {line}: {key} is {kind}, and is read as {read:?}: write one value in quotes"
@@ -278,6 +282,10 @@ fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
     }
 }
 
+fn is_check(arg: &Arg) -> bool {
+    arg.get_long().is_some_and(|flag| flag.ends_with("health-cmd"))
+}
+
 /// The flag without its rules about other flags, whose absence clap takes for a bug.
 fn detached(arg: &Arg) -> Arg {
     arg.clone()
@@ -325,6 +333,10 @@ fn unusable(key: &str, value: &Value) -> String {
 
 /// Has clap parse the values, so that it says the same as on the command line.
 pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
+    if is_check(arg) {
+        // clap would quote the command, and status shows the error of a reload to all.
+        super::checks::refuse(&values.concat())?;
+    }
     let arg = detached(arg).env(Resettable::Reset);
     let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));
     lone.try_get_matches_from::<_, &str>([]).map(drop).map_err(sentence)

@@ -13,19 +13,18 @@ use gms_core::{Advertise, Network};
 use gms_text::{excerpt, list};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
-/// Parses `5s`, `250ms`, `1m 30s`.
+/// Parses `5s`, `250ms`, `1m 30s`. Refuses `5M`, which is five months.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    crate::schedule::months(text).map_or_else(|| duration_or_months(text), Err)
+}
+
+fn duration_or_months(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| String::from("not a duration: write it like 5s, 250ms or 1m"))
 }
 
-/// Parses a duration, and refuses `5M`, which is five months.
-pub(crate) fn plain_duration(text: &str) -> Result<Duration, String> {
-    crate::schedule::months(text).map_or_else(|| duration(text), Err)
-}
-
-/// The same above zero.
-pub(crate) fn plain_time(text: &str) -> Result<Duration, String> {
-    let time = plain_duration(text)?;
+/// Parses a duration above zero.
+pub(crate) fn some_time(text: &str) -> Result<Duration, String> {
+    let time = duration(text)?;
     if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
 }
 
@@ -91,7 +90,8 @@ const VALID_MAX: Duration = Duration::from_secs(36_500 * 24 * 60 * 60);
 
 /// Parses how long a certificate is valid.
 pub(crate) fn validity(text: &str) -> Result<Duration, String> {
-    let time = duration(text)?;
+    // Certificates do last for months.
+    let time = duration_or_months(text)?;
     if (VALID_MIN..=VALID_MAX).contains(&time) {
         Ok(time)
     } else {

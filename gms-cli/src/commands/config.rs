@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
+use clap::{Arg, Command, FromArgMatches as _};
 use gms_text::{escape, excerpt};
 
 use crate::args::environment::{blame_usage, without_empty_variables};
@@ -29,8 +29,8 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files } if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
             let sources = settings.sources(file);
-            let caveat = check_settings(&sources, settings, *skip_files, true)?;
-            output::line(&verdict(&sources, caveat))?;
+            check_settings(&sources, settings, *skip_files, true)?;
+            output::line(&format!("{sources} is correct"))?;
         }
         ConfigCommand::Show(ConfigFileArgs { file: None }) if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
@@ -39,8 +39,8 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         }
         ConfigCommand::Check { which: ConfigFileArgs { file }, skip_files } => {
             let file = file.clone().or_else(named_file).unwrap_or_else(|| PathBuf::from(USUAL_FILE));
-            let caveat = check(&file, *skip_files)?;
-            output::line(&verdict(&file.display().to_string(), caveat))?;
+            check(&file, *skip_files)?;
+            output::line(&format!("{} is correct", file.display()))?;
         }
         ConfigCommand::Show(ConfigFileArgs { file }) => {
             output::stdout(
@@ -52,27 +52,13 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     Ok(Code::Success)
 }
 
-/// A warning about a health check. The verdict repeats it, because a broken check looks like a healthy service.
-#[derive(Clone, Copy, Debug)]
-enum Caveat {
-    Doubtful,
-}
-
-fn verdict(sources: &str, caveat: Option<Caveat>) -> String {
-    let but = match caveat {
-        None => "",
-        Some(Caveat::Doubtful) => ", but its health check may not follow the service: see the warning",
-    };
-    format!("{sources} is correct{but}")
-}
-
 /// The file that `gms run` would read in place of `gms.toml`.
 fn named_file() -> Option<PathBuf> {
     std::env::var_os("GMS_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
 /// Refuses a file with any mistake, even one that a member only warns about.
-fn check(file: &Path, skip_files: bool) -> Result<Option<Caveat>, Failure> {
+fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     // A pipe can be read only once, so it counts as `gms.toml`.
     let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT));
     if let Some(bytes) = read.ok().filter(|bytes| job_file::is_one(bytes)) {
@@ -100,12 +86,7 @@ fn check(file: &Path, skip_files: bool) -> Result<Option<Caveat>, Failure> {
 
 /// Fails with all mistakes, and warns of doubtful values. `file` names the settings' sources in messages.
 /// `skip_files` omits checks that depend on this host. `is_service` means that the packaged unit uses them.
-fn check_settings(
-    file: &str,
-    settings: Settings,
-    skip_files: bool,
-    is_service: bool,
-) -> Result<Option<Caveat>, Failure> {
+fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
     let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
@@ -116,7 +97,6 @@ fn check_settings(
     let doubts =
         [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
     doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
-    let caveat = warn_of_checks(file, &matches);
     let mut wrong = without_effect(&args);
     let warn_incomplete = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))
@@ -165,7 +145,7 @@ fn check_settings(
     }
     let mut mistakes = settings.mistakes;
     mistakes.extend(wrong.iter().map(|it| in_file(it)));
-    if mistakes.is_empty() { Ok(caveat) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
 /// The member creates its state directory, and systemd the service's. So files there can't be checked before.
@@ -176,12 +156,6 @@ fn skip_files_in_new_dirs(args: &mut RunArgs, is_service: bool) {
             file.take_if(|file| crate::files::is_in(file, dir));
         }
     }
-}
-
-fn warn_of_checks(file: &str, matches: &ArgMatches) -> Option<Caveat> {
-    let warnings = doubts::of_checks(matches, None);
-    warnings.iter().for_each(|warning| output::warn(&format!("{file}: {warning}")));
-    (!warnings.is_empty()).then_some(Caveat::Doubtful)
 }
 
 /// Each setting with its value, and who set it.

@@ -56,10 +56,6 @@ pub(super) fn begins(text: &str) -> bool {
 ///
 /// A hash of `salt` replaces cronie's random numbers, because all hosts must choose the same times.
 pub(super) fn parse(times: &str, salt: &str) -> Result<Option<Expression>, String> {
-    // `@every 5M` would mean months, where the author most likely meant minutes.
-    if let Some(unit_mistake) = schedule::months(times) {
-        return Err(unit_mistake);
-    }
     if times.starts_with('@') {
         return Expression::parse(times).map(Some);
     }

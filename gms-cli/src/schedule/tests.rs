@@ -137,7 +137,7 @@ fn a_prefix_names_the_zone() {
 #[test]
 fn only_a_lone_capital_m_means_months() {
     for (text, is_months) in
-        [("5M", true), ("@every 1h 30 M", true), ("5m", false), ("2months", false), ("0 0 * * M", false)]
+        [("5M", true), ("1h 30 M", true), ("5m", false), ("2months", false), ("0 0 * * M", false)]
     {
         assert_eq!(months(text).is_some(), is_months, "{text}");
     }

@@ -9,7 +9,6 @@ use std::path::Path;
 
 use gms_text::{decode, excerpt};
 
-use super::Caveat;
 use crate::args::{self, environment, settings};
 use crate::daemon::outside;
 use crate::environment_file::assignments;
@@ -18,6 +17,8 @@ use crate::output;
 
 /// The variable with the job's shell command.
 const COMMAND: &str = "COMMAND";
+/// The variable with its schedule.
+const SCHEDULE: &str = "GMS_SCHEDULE";
 /// The variable with its health check.
 const CHECK: &str = "GMS_HEALTH_CMD";
 /// The variable with a member's check. The unit starts no member.
@@ -30,7 +31,7 @@ pub(super) fn is_one(bytes: &[u8]) -> bool {
     lines.any(|line| line.starts_with("GMS_") || line.starts_with(COMMAND))
 }
 
-pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure> {
+pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
     let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
     for (line, name, value) in assignments(bytes) {
@@ -45,7 +46,7 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure
             let lost =
                 "systemd takes this for a part of the line above: close its quote, or remove its last \\";
             // A command of several lines may set other variables on purpose.
-            if name == "GMS_SCHEDULE" { mistakes.push(at(line, lost)) } else { output::warn(&at(line, lost)) }
+            if name == SCHEDULE { mistakes.push(at(line, lost)) } else { output::warn(&at(line, lost)) }
         }
     }
     let value = |name: &str| set.get(name).map(|(_, value)| value.clone()).filter(|value| !value.is_empty());
@@ -53,13 +54,12 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure
         let (line, _) = set[name];
         mistakes.push(at(line, &why));
     }
-    for (name, (line, value)) in set.iter().filter(|(name, _)| name.starts_with("GMS_")) {
-        let is_schedule = name == "GMS_SCHEDULE";
-        let doubts =
-            if is_schedule || name.ends_with("TIMEOUT") { args::doubts::of_value(value) } else { Vec::new() };
-        doubts.iter().for_each(|doubt| output::warn(&at(*line, doubt)));
+    if let Some((line, schedule)) = set.get(SCHEDULE)
+        && let Some(doubt) = args::doubts::of_schedule(schedule)
+    {
+        output::warn(&at(*line, &doubt));
     }
-    if let Some(schedule) = value("GMS_SCHEDULE")
+    if let Some(schedule) = value(SCHEDULE)
         && value("GMS_TIME_ZONE").is_none()
     {
         let doubt = args::doubts::of_zone(&schedule, value);
@@ -70,21 +70,13 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Option<Caveat>, Failure
     {
         output::warn(&format!("{}, line {line}: {warning}", file.display()));
     }
-    let caveat = match value(CHECK) {
-        Some(check) => {
-            let doubts = args::checks::doubts(&check, None, CHECK);
-            doubts.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
-            (!doubts.is_empty()).then_some(Caveat::Doubtful)
-        }
-        None => None,
-    };
     // A file without a command may hold the variables of a member.
     if value(COMMAND).is_some() && value(CHECK).is_none() && value(MEMBER_CHECK).is_some() {
         let (line, _) = set[MEMBER_CHECK];
         let cure = format!("for a job's check, rename it to {CHECK}; the member's belongs in gms.toml");
         mistakes.push(at(line, &format!("{MEMBER_CHECK} has no effect here: {cure}")));
     }
-    if mistakes.is_empty() { Ok(caveat) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+    if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
 /// Returns what is wrong with one assignment, such as a misspelled name or an invalid value.
@@ -97,7 +89,7 @@ fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
         return environment::near_miss(root, name);
     };
     match value {
-        "" if name == "GMS_SCHEDULE" => Some(
+        "" if name == SCHEDULE => Some(
             "GMS_SCHEDULE is empty, so the job would run without pause: set it, or remove the line".into(),
         ),
         "" => None,

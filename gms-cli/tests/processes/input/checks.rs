@@ -81,3 +81,44 @@ fn a_text_that_needs_a_missing_bash_is_refused() {
         says(command.current_dir(folder.dir()), 2, "install bash, or do without &>");
     }
 }
+
+#[test]
+fn what_cannot_be_meant_is_refused_wherever_it_is_set() {
+    let folder = Folder::new();
+    let lead = "lead x --at unix:absent";
+    for (command, flag, value, cure) in [
+        (RUN, "health-cmd", "false &", "remove the &"),
+        (RUN, "member-health-cmd", "ps aux | grep shop", "'[s]hop'"),
+        (RUN, "health-timeout", "5M", "means months"),
+        (lead, "health-cmd", "false &", "remove the &"),
+        (lead, "run-timeout", "5M", "means months"),
+        (lead, "schedule", "@every 5M", "means months"),
+    ] {
+        let key = flag.replace('-', "_");
+        let variable = format!("GMS_{}", key.to_uppercase());
+        let program: &[&str] = if command == lead { &["--", "true"] } else { &[] };
+        folder.write("gms.toml", "");
+        says(folder.command(command).arg(format!("--{flag}={value}")).args(program), 2, cure);
+        says(folder.command(command).env(&variable, value).args(program), 2, cure);
+        folder.write("job.conf", format!("COMMAND=true\n{variable}='{value}'"));
+        folder.says("config check job.conf", 2, cure);
+        folder.write("gms.toml", format!("{key} = '{value}'"));
+        says(folder.command(command).args(program), 2, cure);
+        folder.says("config check", 2, cure);
+    }
+    folder.write("gms.toml", "health_cmd = true");
+    folder.says(RUN, 2, "write one shell command in quotes");
+}
+
+#[test]
+fn a_refused_check_changes_nothing_at_a_reload() {
+    let folder = Folder::new();
+    folder.write("gms.toml", "health_cmd = 'false'");
+    let member = folder.member("--member-timeout 1s");
+    wait_for_verdict(&member, "failing");
+    folder.write("gms.toml", "health_cmd = 'ping --password horse &'");
+    member.signal(Signal::HUP);
+    let status = eventually(&mut ask(&member, "status"), 1, "remove the &");
+    assert!(!status.contains("horse"), "{status}");
+    wait_for_verdict(&member, "failing");
+}

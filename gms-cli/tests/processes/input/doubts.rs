@@ -21,18 +21,8 @@ fn a_doubtful_setting_gets_only_a_warning() {
 }
 
 #[test]
-fn a_check_that_cannot_fail_gets_a_warning() {
+fn a_check_that_finds_gms_gets_a_warning() {
     let folder = Folder::new();
-    for (file, text) in [
-        ("gms.toml", "member_health_cmd = 'false &'"),
-        ("gms.toml", "member_health_cmd = 'true'\nhealth_cmd = 'false &'"),
-        ("job.conf", "COMMAND=true\nGMS_HEALTH_CMD='false &'"),
-    ] {
-        folder.write(file, text);
-        let said =
-            folder.says(&format!("config check {file}"), 0, "is correct, but its health check may not");
-        assert_has(&said, &["its exit code is lost"]);
-    }
     let mut as_flag = folder.command(RUN);
     Member::spawn("a", as_flag.args(["--health-cmd", "pgrep -f shop.py"])).wait_log("GMS_MEMBER_HEALTH_CMD");
     let mut as_variable = folder.command(&format!("{RUN} --tag service=shop"));

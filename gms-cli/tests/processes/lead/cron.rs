@@ -181,9 +181,7 @@ fn check_shows_names_and_times() {
 #[test]
 fn doubtful_values_of_gms_lead_get_a_warning() {
     for (variable, flags, warning) in [
-        ("A", &["--schedule", "@every 5M"][..], "--schedule: the M in \"@every 5M\" means months"),
-        ("A", &["--run-timeout", "30M"], "--run-timeout: the M in \"30M\" means months"),
-        ("A", &["--schedule", "*/90 * * * *"], "write \"@every 90m\""),
+        ("A", &["--schedule", "*/90 * * * *"][..], "write \"@every 90m\""),
         ("TZ", &["--schedule", "@daily"], "set --time-zone"),
         ("CRON_TZ", &["--schedule", "@daily"], "set --time-zone"),
         ("A", &["--schedule", "CRON_TZ=Asia/Tokyo @daily", "--time-zone", "UTC"], "has no effect"),
