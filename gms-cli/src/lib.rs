@@ -25,6 +25,7 @@ mod schedule;
 mod service_variables;
 mod shell;
 mod signals;
+mod title;
 mod tools;
 mod trace;
 
@@ -44,6 +45,7 @@ pub fn main() -> ExitCode {
         return output::failure(&failure);
     }
     if IS_LINUX && let Some(args) = guard::own_args() {
+        title::shorten();
         return guard::command(&args).map_or_else(|failure| output::failure(&failure), ExitCode::from);
     }
     let mut cli = match Cli::read() {
@@ -51,6 +53,7 @@ pub fn main() -> ExitCode {
         Err(Misread::Args(error)) => return output::usage(error),
         Err(Misread::File(failure)) => return output::failure(&failure),
     };
+    title::shorten();
     if !IS_LINUX && let Some(what) = needs_linux(&cli.command) {
         let sentence = format!("{what} needs Linux: run it in a Linux container or virtual machine");
         return output::failure(&exit::Failure::usage(sentence));

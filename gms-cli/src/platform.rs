@@ -10,8 +10,10 @@ pub(crate) const SOCKET_PATH_MAX: usize = if cfg!(target_os = "linux") { 107 } e
 
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod system {
+    use std::fs::File;
     use std::io;
     use std::os::fd::OwnedFd;
+    use std::os::unix::fs::FileExt as _;
     use std::path::Path;
 
     pub(crate) use gms_sentinel::kill::{KillTimer, signal_on_hangup};
@@ -64,15 +66,37 @@ mod system {
 
     /// The environment as it was before the loader removed variables from it.
     pub(crate) fn initial_environment() -> Option<Vec<u8>> {
-        let read = || std::fs::read("/proc/self/environ").ok();
+        as_owner_of_proc(|| std::fs::read("/proc/self/environ")).ok()
+    }
+
+    /// Overwrites the arguments that the process list shows. `title` is cut or padded to their length.
+    pub(crate) fn replace_arguments(title: &[u8]) -> io::Result<()> {
+        let (memory, stat) = as_owner_of_proc(|| {
+            let memory = File::options().write(true).open("/proc/self/mem")?;
+            Ok((memory, std::fs::read("/proc/self/stat")?))
+        })?;
+        let stat = String::from_utf8_lossy(&stat);
+        // `arg_start` and `arg_end` are the fields 48 and 49 of proc_pid_stat(5). Field 3 follows the name.
+        let fields = stat.rsplit_once(") ").map_or("", |(_, fields)| fields);
+        let address = |field: usize| fields.split(' ').nth(field - 3)?.parse::<usize>().ok();
+        let area = address(48).zip(address(49)).filter(|(start, end)| start < end);
+        let (start, end) = area.ok_or(io::ErrorKind::Unsupported)?;
+        let mut bytes = title.to_vec();
+        // The last byte stays 0. Otherwise the kernel would go on reading in the environment.
+        bytes.resize(end - start - 1, 0);
+        memory.write_all_at(&bytes, start as u64)
+    }
+
+    /// Only a dumpable process owns its files in `/proc`, and one with file capabilities is not dumpable.
+    fn as_owner_of_proc<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         if dumpable_behavior() != Ok(DumpableBehavior::NotDumpable) {
-            return read();
+            return open();
         }
-        // Only a dumpable process owns its files in `/proc`. Its capabilities still keep debuggers out.
-        set_dumpable_behavior(DumpableBehavior::Dumpable).ok()?;
-        let original = read();
+        // Its capabilities still keep debuggers out.
+        set_dumpable_behavior(DumpableBehavior::Dumpable)?;
+        let opened = open();
         let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-        original
+        opened
     }
 
     /// Locks each page into memory once it is touched.
@@ -138,6 +162,7 @@ mod system {
         fn lock_used_memory() -> rustix::io::Result<()>;
         fn memfd(&str) -> Result<OwnedFd>;
         fn peer_groups(BorrowedFd<'_>) -> Result<Vec<u32>>;
+        fn replace_arguments(&[u8]) -> Result<()>;
         fn set_acl(&Path, &[u8]) -> Result<()>;
         fn set_child_subreaper(Option<Pid>) -> Result<()>;
         fn set_parent_process_death_signal(Option<Signal>) -> Result<()>;

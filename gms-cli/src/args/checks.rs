@@ -1,7 +1,7 @@
 //! Finds health checks whose result does not depend on the service, by reading their text.
 //!
 //! There are two kinds. The shell may send the real work to the background, and exit with 0. Or the check
-//! searches the command lines of all processes, and finds its pattern in that of `gms` or of its own `grep`.
+//! searches the command lines of all processes, and finds its pattern in that of its own `grep`.
 //!
 //! A sound check must never be refused. So a search with any option that is unknown here counts as sound.
 
@@ -9,9 +9,8 @@ use regex::{Regex, RegexBuilder};
 
 use crate::shell::{self, Code, is_among};
 
-/// Matches a program that searches command lines, where a command begins. So it skips `ssh HOST pgrep`.
-const SEARCH: &str =
-    r"(?:^|[;&|(`!{\n]|\b(?:if|then|exec|sudo) )\s*(?:[\w./-]*/)?((?:pgrep|pkill|check_procs|ps) )";
+/// Matches `ps` where a command begins. So it skips `ssh HOST ps`.
+const SEARCH: &str = r"(?:^|[;&|(!{\n]|\b(?:if|then|exec|sudo) )\s*(?:[\w./-]*/)?(ps )";
 /// Matches the options with which `ps` prints the arguments of all processes.
 const PS_WITH_ARGUMENTS: &str =
     r"^(-?[auwf]*x[auwf]*|-[aeAlw]*[fF][aeAlw]*|-[eA]o \S*(args|cmd|command)\S*)$";
@@ -32,10 +31,8 @@ pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
     if ends_in_background(&syntax) {
         return Err("the health check ends with &, so its exit code is lost: remove the &");
     }
-    let finds_its_grep = |start: usize| {
-        decides(check, &syntax, start) && Search::read(&check[start..]).is_some_and(|it| it.finds_its_grep())
-    };
-    if starts(&syntax).into_iter().any(finds_its_grep) {
+    let is_wrong = |start| decides(check, &syntax, start) && finds_its_grep(&check[start..]) == Some(true);
+    if starts(&syntax).into_iter().any(is_wrong) {
         return Err(
             "the health check's grep finds itself in the list of ps: write its pattern like '[s]hop'",
         );
@@ -83,118 +80,37 @@ fn decides(check: &str, syntax: &str, start: usize) -> bool {
     }
 }
 
-/// Warns if `check` finds `own_line`, the command line of the `gms` that runs it. `variable` can set the check instead.
-pub(super) fn doubt(check: &str, own_line: &str, variable: &str) -> Option<String> {
-    let starts = starts(&Code::read(check).syntax);
-    let searches = Vec::from_iter(starts.into_iter().filter_map(|start| Search::read(&check[start..])));
-    let search = searches.iter().find(|search| search.finds(own_line))?;
-    let cure = if search.finds(&own_line.replace(check, "")) {
-        "search for the program's name alone, as with pidof, or begin the pattern with ^".into()
-    } else {
-        let key = variable.trim_start_matches("GMS_").to_lowercase();
-        format!("set the check as {key} in gms.toml or in {variable}, and not with a flag")
-    };
-    Some(format!("the health check finds its pattern in the command line of gms itself: {cure}"))
-}
-
-/// A search among the command lines of all processes.
-struct Search {
-    /// A line is found if it passes all.
-    filters: Vec<Filter>,
-    /// The command lines of its `grep` processes. A search that goes on with a count has none, as it may allow for them.
-    greps: Vec<String>,
-}
-
-struct Filter {
-    pattern: Regex,
-    is_inverted: bool,
-}
-
-impl Search {
-    /// Reads the pipeline with which `text` begins.
-    fn read(text: &str) -> Option<Self> {
-        let commands = pipeline(text)?;
-        let (program, args) = commands.first()?.split_first()?;
-        let filter = match program.as_str() {
-            "ps" => return Self::of_ps(args, &commands[1..]),
-            "check_procs" => Filter::of_check_procs(args)?,
-            _ => Filter::of_pgrep(args)?,
-        };
-        // A later command may drop the line of `gms`.
-        let is_only_counted = commands[1..].iter().all(|words| words[0] == "wc");
-        is_only_counted.then(|| Self { filters: vec![filter], greps: Vec::new() })
+/// Whether the pipeline with which `text` begins finds one of its own `grep` processes. `None` if that is unknown.
+fn finds_its_grep(text: &str) -> Option<bool> {
+    let commands = pipeline(text)?;
+    let (ps, greps) = commands.split_first()?;
+    if !Regex::new(PS_WITH_ARGUMENTS).expect("the pattern is valid").is_match(&ps[1..].join(" ")) {
+        return None;
     }
-
-    fn of_ps(options: &[String], later: &[Vec<String>]) -> Option<Self> {
-        if !Regex::new(PS_WITH_ARGUMENTS).expect("the pattern is valid").is_match(&options.join(" ")) {
+    let mut lines = Vec::from_iter(greps.iter().map(|words| words.join(" ")));
+    for (place, words) in (1..).zip(greps) {
+        let (letters, operands) = split_options(&words[1..]);
+        let ("grep", [pattern]) = (words[0].as_str(), &operands[..]) else { return None };
+        // A later command may allow for the `grep` in a count.
+        if letters.contains('c') && place < greps.len() {
             return None;
         }
-        let mut search = Self { filters: Vec::new(), greps: Vec::new() };
-        let mut counts = false;
-        for (place, words) in (1..).zip(later) {
-            let (letters, operands) = split_options(&words[1..]);
-            counts |= words[0] == "wc" || (letters.contains('c') && place < later.len());
-            match (words[0].as_str(), &operands[..]) {
-                ("wc", _) => continue,
-                ("grep", [pattern]) => search.filters.push(Filter::of_grep(&letters, pattern)?),
-                _ => return None,
-            }
-            search.greps.push(words.join(" "));
-        }
-        if counts {
-            search.greps.clear();
-        }
-        (!search.filters.is_empty()).then_some(search)
+        let pattern = pattern_of_grep(&letters, pattern)?;
+        lines.retain(|line| pattern.is_match(line) != letters.contains('v'));
     }
-
-    fn finds(&self, line: &str) -> bool {
-        self.filters.iter().all(|filter| filter.pattern.is_match(line) != filter.is_inverted)
-    }
-
-    fn finds_its_grep(&self) -> bool {
-        self.greps.iter().any(|line| self.finds(line))
-    }
+    Some(!lines.is_empty())
 }
 
-impl Filter {
-    /// Reads the arguments of `pgrep`, or of `pkill -0`.
-    fn of_pgrep(args: &[String]) -> Option<Self> {
-        let (letters, operands) = split_options(args);
-        let [pattern] = operands[..] else { return None };
-        if !letters.contains('f') || !has_only(&letters, "facilno0") {
-            return None;
-        }
-        Self::new(pattern, &letters)
+fn pattern_of_grep(letters: &str, pattern: &str) -> Option<Regex> {
+    // These signs mean something else in a basic regular expression.
+    let is_extended = letters.contains('E') || !pattern.contains(['|', '+', '?', '(', '{']);
+    // `ps` prints other columns first, which an anchor would match. A `$` may also begin a variable.
+    let is_anchored = pattern.starts_with('^') || pattern.contains('$');
+    let has_known_options = letters.chars().all(|letter| "Eciqsv".contains(letter));
+    if !is_extended || is_anchored || !has_known_options {
+        return None;
     }
-
-    fn of_grep(letters: &str, pattern: &str) -> Option<Self> {
-        // These signs mean something else in a basic regular expression.
-        let is_extended = letters.contains('E') || !pattern.contains(['|', '+', '?', '(', '{']);
-        // `ps` prints other columns first, which an anchor would match.
-        // A `$` may also begin a variable.
-        if !is_extended || pattern.starts_with('^') || pattern.contains('$') || !has_only(letters, "Eciqsv") {
-            return None;
-        }
-        Self::new(pattern, letters)
-    }
-
-    /// Reads the arguments of the Nagios plugin.
-    fn of_check_procs(args: &[String]) -> Option<Self> {
-        let mut text = None;
-        for pair in args.chunks(2) {
-            match pair {
-                [flag, value] if flag == "-a" => text = Some(value),
-                [flag, _] if flag == "-c" || flag == "-w" => {}
-                _ => return None,
-            }
-        }
-        Self::new(&regex::escape(text?), "")
-    }
-
-    fn new(pattern: &str, letters: &str) -> Option<Self> {
-        let pattern = RegexBuilder::new(pattern).case_insensitive(letters.contains('i')).build().ok()?;
-        Some(Self { pattern, is_inverted: letters.contains('v') })
-    }
+    RegexBuilder::new(pattern).case_insensitive(letters.contains('i')).build().ok()
 }
 
 /// The words of each command in the pipeline with which `text` begins, up to their redirections.
@@ -218,7 +134,6 @@ fn split_options(args: &[String]) -> (String, Vec<&str>) {
     let mut operands = Vec::new();
     for arg in args {
         match arg.strip_prefix('-') {
-            Some("-full") => letters.push('f'),
             Some(options) => letters.push_str(options),
             None => operands.push(arg.as_str()),
         }
@@ -226,60 +141,9 @@ fn split_options(args: &[String]) -> (String, Vec<&str>) {
     (letters, operands)
 }
 
-fn has_only(letters: &str, known: &str) -> bool {
-    letters.chars().all(|letter| known.contains(letter))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn as_flag(check: &str) -> Option<String> {
-        doubt(check, &format!("gms run --tag service=web --health-cmd {check}"), "VARIABLE")
-    }
-
-    #[test]
-    fn a_search_that_finds_gms_gets_its_cure() {
-        for (check, cure) in [
-            ("pgrep -f shop.py", "VARIABLE"),
-            ("/usr/bin/pgrep --full 'python3 shop' >/dev/null 2>&1 || exit 2", "VARIABLE"),
-            ("pkill -0 -f shop", "VARIABLE"),
-            (r#"test -n "$(pgrep -f shop)""#, "VARIABLE"),
-            ("[ `pgrep -f shop | wc -l` -gt 0 ]", "VARIABLE"),
-            ("/usr/lib/nagios/plugins/check_procs -c 1: -a shop.py", "VARIABLE"),
-            ("pgrep -f '[w]eb'", "pidof"),
-            ("ps aux | grep -q '[w]eb'", "pidof"),
-        ] {
-            assert!(
-                as_flag(check).is_some_and(|doubt| doubt.contains(cure)),
-                "{check}: {:?}",
-                as_flag(check)
-            );
-        }
-    }
-
-    #[test]
-    fn a_sound_search_gets_no_warning() {
-        for check in [
-            "pgrep shop",
-            "pgrep -f '[s]hop.py'",
-            "pgrep -f '^python3 shop'",
-            "pgrep -fx shop",
-            "pgrep -u www -f shop",
-            "pgrep -af shop | grep -v gms",
-            "docker exec app pgrep -f shop",
-            "check_procs -c 1: -C python3 -a shop",
-            "ps -e | grep shop",
-            "ps aux | grep '[s]hop'",
-            "ps aux | grep shop 2>&1 | grep -v grep",
-            "ps aux | grep shop | awk '$1 == \"www\"' | grep .",
-            "pgrep -f 'é(",
-            "ps aux |",
-        ] {
-            assert_eq!(as_flag(check), None, "{check}");
-        }
-        assert_eq!(doubt("pgrep -f shop", "gms run", ""), None);
-    }
 
     #[test]
     fn a_check_that_cannot_follow_its_service_is_refused() {

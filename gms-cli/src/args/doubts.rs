@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 use super::settings::Settings;
-use super::{checks, values};
+use super::values;
 use crate::schedule;
 
 /// Checks the flags of the chosen subcommand of `root`, wherever their values came from.
@@ -94,16 +94,6 @@ fn is_given(settings: &Settings, matches: &ArgMatches, key: &str) -> bool {
     settings.has(&key.replace('_', "-"))
         || source == Some(ValueSource::CommandLine)
         || super::environment::is_set(format!("GMS_{}", key.to_uppercase()))
-}
-
-/// Reads the health checks. `own_line` is the command line of the `gms` that runs them.
-pub(super) fn of_checks(matches: &ArgMatches, own_line: &str) -> Vec<String> {
-    let value = |id: &str| matches.try_get_raw(id).ok()??.next()?.to_str();
-    // With `--at`, another process is the member. An `at` from elsewhere is only for `gms lock`.
-    let is_client = value("at").is_some() && matches.value_source("at") == Some(ValueSource::CommandLine);
-    let keys = if is_client { &["health_cmd"][..] } else { &["health_cmd", "member_health_cmd"] };
-    let of_key = |key: &&str| checks::doubt(value(key)?, own_line, &format!("GMS_{}", key.to_uppercase()));
-    keys.iter().filter_map(of_key).collect()
 }
 
 /// Checks a schedule for a misleading cron step (`*/N`).

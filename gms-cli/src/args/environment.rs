@@ -8,6 +8,7 @@ use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 
 use crate::exit::Failure;
+use crate::title::arguments;
 
 /// `command` without the environment variables that are empty at the moment.
 pub(crate) fn without_empty_variables(command: Command) -> Command {
@@ -95,7 +96,7 @@ pub(crate) fn blame(failure: Failure) -> Failure {
     if !failure.sentence.starts_with("--") {
         return failure;
     }
-    let variable = variable(&super::command(), &failure.sentence, &arguments());
+    let variable = variable(&super::command(), &failure.sentence, arguments());
     match (variable, failure.sentence.split_once(' ')) {
         (Some(variable), Some((_, rest))) => Failure { sentence: format!("{variable} {rest}"), ..failure },
         _ => failure,
@@ -106,16 +107,12 @@ pub(crate) fn blame(failure: Failure) -> Failure {
 pub(crate) fn blame_usage(mut error: clap::Error, command: &Command) -> clap::Error {
     for kind in [ContextKind::InvalidArg, ContextKind::PriorArg] {
         if let Some(ContextValue::String(flag)) = error.get(kind)
-            && let Some(variable) = variable(command, flag, &arguments())
+            && let Some(variable) = variable(command, flag, arguments())
         {
             error.insert(kind, ContextValue::String(variable));
         }
     }
     error
-}
-
-fn arguments() -> Vec<OsString> {
-    std::env::args_os().collect()
 }
 
 /// The variable that sets the flag with which `text` begins, unless the flag is among the arguments.

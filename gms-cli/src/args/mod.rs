@@ -25,6 +25,7 @@ mod timeout;
 mod transport;
 mod values;
 mod versions;
+mod wrapper;
 
 use std::fmt::Write as _;
 
@@ -88,6 +89,7 @@ impl Cli {
             return Err(Misread::Args(clap::Error::raw(clap::error::ErrorKind::InvalidValue, why + "\n")));
         }
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
+        wrapper::refuse_check(&matches).map_err(Misread::File)?;
         if is_default(&matches, "at") {
             crate::package::allow_socket();
         }
@@ -99,10 +101,6 @@ impl Cli {
         warnings.extend(misspelt);
         warnings.extend(doubts::of_flags(&command, &matches));
         warnings.extend(timeout::doubt(&matches));
-        if let Some(("run" | "doctor" | "lead" | "cron", matches)) = matches.subcommand() {
-            let own_line = Vec::from_iter(args.iter().map(|arg| arg.to_string_lossy())).join(" ");
-            warnings.extend(doubts::of_checks(matches, &own_line));
-        }
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
@@ -147,7 +145,7 @@ fn is_default(matches: &clap::ArgMatches, flag: &str) -> bool {
 pub(crate) enum Misread {
     /// Itself.
     Args(clap::Error),
-    /// The file that completes it.
+    /// The file that completes it, or the process that has started this one.
     File(Failure),
 }
 

@@ -135,7 +135,7 @@ fn study(
     let progress = Progress::new(1, shows_progress(args));
     progress.say("an invariant broke: looking for a smaller scenario that breaks it");
     let scenario = plan.scenario(seed)?;
-    let arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
+    let arguments = crate::title::arguments().iter().map(|argument| argument.to_string_lossy().into_owned());
     let arguments = arguments.skip_while(|argument| argument != "simulate").skip(1);
     // `--seeds` may imply `--mixed`, which the command for a single seed has to spell out.
     let command = broken::command(arguments, plan.workload == "mixed" && args.ready.days.is_none(), seed);

@@ -21,15 +21,6 @@ fn a_doubtful_setting_gets_only_a_warning() {
 }
 
 #[test]
-fn a_check_that_finds_gms_gets_a_warning() {
-    let folder = Folder::new();
-    let mut as_flag = folder.command(RUN);
-    Member::spawn("a", as_flag.args(["--health-cmd", "pgrep -f shop.py"])).wait_log("GMS_MEMBER_HEALTH_CMD");
-    let mut as_variable = folder.command(&format!("{RUN} --tag service=shop"));
-    Member::spawn("a", as_variable.env("GMS_MEMBER_HEALTH_CMD", "pgrep -f shop")).wait_log("as with pidof");
-}
-
-#[test]
 fn deliberate_settings_get_no_warning() {
     let folder = Folder::new();
     for text in [

@@ -92,9 +92,34 @@ fn no_command_line_shows_the_check() {
     with_each_check(&check, "--health-interval 1h", |host| {
         wait_for_checks(host, 1);
         let seen = String::from_utf8_lossy(&fs::read(host.file("seen")).unwrap()).into_owned();
-        assert!(seen.contains("--health-interval"), "the check sees command lines");
+        assert!(seen.contains("gms\0run\0"), "the check sees command lines");
         assert!(!seen.contains(&needle));
     });
+}
+
+/// The job has a name and a program, and its guardians wait on a host that is no candidate.
+#[test]
+fn a_check_sees_no_argument_of_gms() {
+    let host = Host::start();
+    let needle = format!("argument-{}", std::process::id());
+    let check = format!("cat /proc/[0-9]*/cmdline > new; mv new seen; echo {needle} >> checks; false");
+    let flags = format!("--health-interval 20ms --health-cmd '{check}'");
+    let job = host.spawn(&format!("gms lead {needle} --at $GMS_AT {flags} -- true {needle}"));
+    let member = host.spawn(&format!("gms run {} --tag service={needle}", host.member_flags("b")));
+    let line = || std::iter::successors(Some(job.pid()), |pid| only_child(*pid)).count();
+    wait_until("the guardians wait", || line() == 4);
+    wait_until("the check sees none of them", || {
+        let seen = fs::read(host.file("seen")).unwrap_or_default();
+        !seen.is_empty() && !String::from_utf8_lossy(&seen).contains(&needle) && line() == 4
+    });
+    assert!(arguments(member.pid()).starts_with(b"gms\0run\0\0"));
+}
+
+#[test]
+fn a_check_that_finds_the_wrapper_of_gms_is_refused() {
+    let host = Host::start();
+    let run = format!("timeout 20 gms run {} --health-cmd 'pgrep -f shop.py'", host.member_flags("b"));
+    host.expect(&run, 2, "in the command line of timeout");
 }
 
 #[test]
