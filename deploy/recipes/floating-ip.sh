@@ -30,6 +30,14 @@ drop() {
     [ -z "$is_added" ] || ip address delete "$address" dev "$device"
 }
 
+announce() {
+    # One arping exits with 1 if nobody answers, and nobody should. So only a printed error counts.
+    said=$(arping -q -U -c 1 -I "$device" ${sender:+-S "$sender"} "${address%/*}" 2>&1) || [ -z "$said" ] || {
+        echo "$said" >&2
+        return 1
+    }
+}
+
 start_service() {
     for signal in HUP QUIT USR1 USR2; do
         # shellcheck disable=SC2064 # Each trap needs its own signal, so that expands now.
@@ -54,10 +62,16 @@ follow_service() {
 }
 
 [ $# -ge 2 ] || refuse "name an address and a device, such as 10.0.0.100/24 eth0"
-address=$1 device=$2 announcer='' is_added='' service='' is_stopping='' tries=0
+address=$1 device=$2 announcer='' sender='' is_added='' service='' is_stopping='' tries=0
 shift 2
 [ $# = 0 ] || command -v "$1" > /dev/null || refuse "$1 was not found: name a program after the device, or nothing"
 ip link show dev "$device" > /dev/null || refuse "ip can't show $device: name a device of this host"
+# An earlier run leaves the address for at most 1 s. A longer one is the host's own, and deleting it would take its routes.
+case $(ip address show dev "$device" to "${address%/*}") in
+*'valid_lft forever'* | *'valid_lft '[2-9]* | *'valid_lft 1'[0-9]*)
+    refuse "$device has ${address%/*} as its own address: name a free one, or remove it from the network's settings"
+    ;;
+esac
 case $address in
 *:*)
     # With this, the kernel announces a new address once it has found no duplicate. With nodad it would not.
@@ -68,7 +82,9 @@ case $address in
     ;;
 *)
     command -v arping > /dev/null || refuse "arping is missing: install iputils-arping"
-    preferred=1 announce=arping
+    # The arping of Debian's package of that name would announce the device's first address.
+    case $(arping -h 2>&1) in *Habets*) sender=${address%/*} ;; esac
+    preferred=1 announce=announce
     ;;
 esac
 
@@ -85,7 +101,7 @@ while :; do
         ip address replace "$address" dev "$device" valid_lft 1 preferred_lft $preferred || [ -n "$is_stopping" ]
         if [ $quarter = 1 ]; then
             # Tells all neighbours that the address is here. Some versions take a second, and others return at once.
-            $announce -q -U -c 1 -I "$device" "${address%/*}" &
+            $announce &
             announcer=$!
         fi
         [ $# = 0 ] || follow_service "$@"

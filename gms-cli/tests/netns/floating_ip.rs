@@ -98,7 +98,7 @@ fn the_script_needs_arping_and_sets_its_pace() {
 
     // Since iputils 20240905, arping returns at once.
     let (arping, calls) = (dir.path().join("arping"), dir.path().join("calls"));
-    std::fs::write(&arping, "#!/bin/sh\necho >> calls").expect("the folder is writable");
+    std::fs::write(&arping, "#!/bin/sh\ntest $1 = -h || echo >> calls").expect("the folder is writable");
     std::fs::set_permissions(arping, std::fs::Permissions::from_mode(0o755)).expect("the file is ours");
     let began = Instant::now();
     let _script = Guard(script.spawn().expect("it starts"));

@@ -138,9 +138,41 @@ fn a_nested_job_has_its_own_settings() {
 fn a_second_signal_leaves_no_floating_address() {
     let host = Host::start();
     let ip = "test $2 = delete || exit 0; kill -TERM $PPID $$; echo dropped";
-    for (name, script) in [("ip", ip), ("arping", "kill -TERM $PPID")] {
+    for (name, script) in [("ip", ip), ("arping", "test $1 = -h || kill -TERM $MAIN")] {
         host.expect(&format!("echo '#!/bin/sh\n{script}' > {name} && chmod +x {name}"), 0, "");
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
-    host.expect(&format!("FLOATING_IP_WAIT=0 PATH=.:$PATH '{script}' address device || :"), 0, "dropped");
+    let start = format!(r#"sh -c 'MAIN=$$ exec env "$0" address device' '{script}'"#);
+    host.expect(&format!("FLOATING_IP_WAIT=0 PATH=.:$PATH {start} || :"), 0, "dropped");
+}
+
+/// Starts the recipe. Its `ip` logs its calls, and shows the file `shown` as the device's address.
+fn floating_ip(host: &Host, arping: &str) -> String {
+    host.write_script("ip", "#!/bin/sh\necho $* >> calls; test \"$1 $2\" != 'address show' || cat shown");
+    host.write_script("arping", &format!("#!/bin/sh\n{arping}"));
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/floating-ip.sh");
+    format!("env FLOATING_IP_WAIT=0 PATH=\".:$PATH\" '{script}' 192.0.2.7/24 eth0")
+}
+
+#[test]
+fn the_floating_address_is_never_the_hosts_own() {
+    let host = Host::start();
+    let script = floating_ip(&host, "echo no such device >&2; exit 1");
+    for lifetime in ["forever", "86400sec", "1200sec"] {
+        host.write("shown", format!("inet 192.0.2.7/24\n valid_lft {lifetime} preferred_lft {lifetime}"));
+        host.expect(&script, 2, "as its own address");
+        assert!(!host.read("calls").contains("delete"));
+    }
+    // This is what a killed script leaves.
+    host.write("shown", "inet 192.0.2.7/24\n valid_lft 1sec preferred_lft 1sec");
+    host.expect(&script, 1, "no such device");
+}
+
+#[test]
+fn the_floating_address_works_with_the_other_arping() {
+    let host = Host::start();
+    host.write("shown", "");
+    let arping = "test $1 != -h || exec echo ARPing 2.23, by Thomas Habets; echo $* >> announced; exit 1";
+    let _script = host.spawn(&floating_ip(&host, arping));
+    wait_until("it announces twice", || host.read("announced").matches("-S 192.0.2.7").count() >= 2);
 }
