@@ -76,7 +76,7 @@ class Commands(OneHost):
         host.sh("systemctl start gms gms-cron; gms wait")
         # Some commands need another member, and a role that can move. `gms seeds add` needs it to have
         # the new list, which status reports until then.
-        second = f"--name b --bind {SECOND} --join {FIRST},{SECOND} --http off --operators gms-admin"
+        second = f"--name b --bind {SECOND} --join {FIRST},{SECOND} --http off --operators gms"
         host.sh(f"systemd-run gms lead web {second} --state-dir /run/b --durable-schedules -- sleep 1h")
         self.until(host.can, "gms roles | grep '^web .* b '")
         host.sh("systemd-run gms lead web --at 127.0.0.1:7780 -- sleep 1h")

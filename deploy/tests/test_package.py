@@ -117,11 +117,12 @@ class Defaults(OneHost):
         self.write("/etc/systemd/system/gms-cron.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false")
         self.assertIn("a unit did not restart", host.sh(f"{UPGRADE} 2>&1"))
 
-    def test_an_upgrade_keeps_open_access_and_units(self) -> None:
+    def test_an_upgrade_closes_open_access_and_keeps_units(self) -> None:
         self.offer_release()
         # A host that was first installed with 0.1.3 has no such line.
         self.install("old.deb").sh("sed -i /^GMS_OPERATORS/d /etc/default/gms")
-        self.check_an_upgrade(operator="nobody")
+        self.check_an_upgrade(operator="root")
+        self.assertFalse(self.may("nobody", "roles run task"))
 
     def test_an_upgrade_keeps_closed_access_and_units(self) -> None:
         self.offer_release()
