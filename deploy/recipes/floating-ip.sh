@@ -26,7 +26,9 @@ drop() {
     trap '' TERM INT HUP QUIT USR1 USR2
     trap - EXIT
     # A command can miss a SIGTERM while it starts, and the next owner would wait for it.
-    kill -KILL ${!:-} $announcer 2> /dev/null || :
+    arping=$(cat "/proc/$announcer/task/$announcer/children" 2> /dev/null || :)
+    # shellcheck disable=SC2086 # These are lists of pids.
+    kill -KILL ${!:-} $announcer $arping 2> /dev/null || :
     [ -z "$is_added" ] || ip address delete "$address" dev "$device"
 }
 

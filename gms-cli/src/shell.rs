@@ -82,8 +82,8 @@ pub(crate) fn is_in_value(command: &str, offset: usize) -> bool {
     let quoted = word[1..].split(quote).next().unwrap_or_default();
     let Some(offset) = offset.checked_sub(start + 1) else { return false };
     // After an option such as `-c` it is a script. Otherwise it may be one assignment, as in `env 'A=b c'`.
-    let previous = before[..start].split_whitespace().rfind(|word| *word != "--").unwrap_or_default();
-    let is_script = previous.starts_with('-') && (previous.ends_with(['c', 'S']) || previous == "--command");
+    let mut options = before[..start].split_whitespace().rev().take_while(|word| word.starts_with('-'));
+    let is_script = options.any(|it| it == "--command" || (!it.starts_with("--") && it.contains(['c', 'S'])));
     let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     let is_assignment = quoted.split_once('=').is_some_and(|(name, _)| is_name(name));
     (is_assignment && !is_script) || is_in_value(quoted, offset)

@@ -166,7 +166,8 @@ impl Hosts {
 
     fn words(&self, place: usize, first: &str, line: &str) -> Vec<OsString> {
         // Variables such as PGHOST, ETCDCTL_ENDPOINTS and HTTP_PROXY must not reach the systems.
-        let line = format!("{first}exec env -i PATH=\"$PATH\" {line}");
+        // `gms` needs SUDO_UID to run a program that the caller of sudo has built.
+        let line = format!("{first}exec env -i PATH=\"$PATH\" SUDO_UID=\"$SUDO_UID\" {line}");
         self.net.words_at(place, vec!["sh".into(), "-c".into(), line.into()])
     }
 

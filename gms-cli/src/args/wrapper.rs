@@ -6,7 +6,6 @@
 use std::fs;
 
 use clap::ArgMatches;
-use clap::parser::ValueSource;
 
 use crate::exit::Failure;
 use crate::shell::is_among;
@@ -17,12 +16,11 @@ const WRAPPERS: &str = "sudo su runuser timeout flock unshare tini docker-init d
 pub(super) fn refuse_check(matches: &ArgMatches) -> Result<(), Failure> {
     let Some((_, matches)) = matches.subcommand() else { return Ok(()) };
     for key in matches.ids().map(clap::Id::as_str).filter(|key| key.ends_with("health_cmd")) {
-        let is_flag = matches.value_source(key) == Some(ValueSource::CommandLine);
-        let Some(check) = matches.get_one::<String>(key).filter(|_| is_flag) else { continue };
+        let Some(check) = matches.get_one::<String>(key) else { continue };
         if let Some(wrapper) = plain_pattern(check).and_then(|pattern| wrapper_with(&pattern)) {
             return Err(Failure::usage(format!(
                 "the health check finds its pattern in the command line of {wrapper}, which has started gms: \
-                 write the pattern like '[s]hop', or set {key} in gms.toml"
+                 begin the pattern with ^, or use pidof"
             )));
         }
     }
@@ -31,7 +29,8 @@ pub(super) fn refuse_check(matches: &ArgMatches) -> Result<(), Failure> {
 
 /// The pattern of a check that is only `pgrep -f PATTERN`, if it matches its own text.
 fn plain_pattern(check: &str) -> Option<String> {
-    let words = shlex::split(check)?;
+    let search = check.split_once("|| exit").map_or(check, |(search, _)| search);
+    let words = shlex::split(search)?;
     let [program, option, pattern, rest @ ..] = &words[..] else { return None };
     let is_search = program.rsplit('/').next() == Some("pgrep") && is_among("-f --full -af -fa", option);
     let is_plain = pattern.chars().all(|c| c.is_alphanumeric() || " ./_-".contains(c));

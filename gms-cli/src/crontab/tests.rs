@@ -45,6 +45,8 @@ fn other_values_keep_their_derived_names() {
         "PGPASSWORD='7&8' backup",
         "sh -c 'DIR=/srv/backup backup'",
         "bash -lc 'A=b; cd /srv && backup'",
+        "bash -c -l 'ENV=production backup x'",
+        "sh -ce 'A=1 backup'",
         "DIR=/srv/backup '/opt/backup'",
         "backup --password='7&horse'",
     ] {

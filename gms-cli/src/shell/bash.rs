@@ -51,7 +51,12 @@ pub(crate) fn feature(text: &str) -> Option<&'static str> {
         return Some(operator);
     }
     // A text that asks whether it runs in bash works without it too.
-    if expanded.contains("$BASH") || expanded.contains("${BASH") {
+    let mut variables = expanded.split('$').skip(1).map(|rest| rest.trim_start_matches('{'));
+    let names_bash = |rest: &str| {
+        let name = rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+        is_among("BASH BASH_VERSION BASH_VERSINFO", name)
+    };
+    if variables.any(names_bash) {
         return None;
     }
     let mut targets = syntax.match_indices(['<', '>']).map(|(at, _)| &text[at + 1..]);
@@ -116,6 +121,7 @@ mod tests {
             ("sleep $((1 + RANDOM % 9))", "$RANDOM"),
             (r#"touch "a$RANDOM""#, "$RANDOM"),
             ("echo ${a:0:3}", "its ${…}"),
+            ("if [[ a =~ a ]]; then echo $BASH_REMATCH; fi", "[["),
         ] {
             assert_eq!(feature(text), Some(expected), "{text}");
         }

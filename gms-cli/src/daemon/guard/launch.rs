@@ -51,8 +51,8 @@ impl Launch {
         let chosen = chosen.map_err(|why| io::Error::other(format!("the command {why}")))?;
         let mut shell = Command::new(chosen);
         if chosen != variable("SHELL") {
-            // `echo` then reads backslashes as in dash, so the line prints what it did under cron.
-            shell.args(["-O", "xpg_echo"]);
+            // As in dash under cron, `echo` then reads backslashes, and braces stay as they are.
+            shell.args(["-O", "xpg_echo", "+B"]);
         }
         shell
             .args(["-c", &self.command])

@@ -120,6 +120,10 @@ fn a_check_that_finds_the_wrapper_of_gms_is_refused() {
     let host = Host::start();
     let run = format!("timeout 20 gms run {} --health-cmd 'pgrep -f shop.py'", host.member_flags("b"));
     host.expect(&run, 2, "in the command line of timeout");
+    let flags = host.member_flags("b");
+    let run =
+        format!("GMS_HEALTH_CMD='pgrep -f shop.py || exit 1' timeout 20 gms run {flags} --tag a=shop.py");
+    host.expect(&run, 2, "in the command line of timeout");
 }
 
 #[test]
