@@ -23,8 +23,9 @@ impl Kind for Quic {
 
     async fn open_at(&self, at: Option<SocketAddr>) -> QuicTransport {
         raise_descriptors();
+        let insecure = at.is_some_and(|at| at.ip().is_unspecified());
         let at = at.map_or_else(|| "127.0.0.1:0".into(), |at| at.to_string());
-        QuicTransport::bind(CLUSTER, &at).await.expect("a free port")
+        QuicTransport::builder(CLUSTER).insecure(insecure).bind(&at).await.expect("a free port")
     }
 
     fn proves_deaths(&self) -> bool {

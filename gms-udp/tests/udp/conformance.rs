@@ -50,8 +50,10 @@ impl Kind for Udp {
 
     async fn open_at(&self, at: Option<SocketAddr>) -> UdpTransport {
         raise_descriptors();
+        let insecure = at.is_some_and(|at| at.ip().is_unspecified());
         let at = at.map_or_else(|| "127.0.0.1:0".into(), |at| at.to_string());
-        self.placed(UdpTransport::builder().keys(self.keys()).bind(&at).await.expect("a free port"))
+        let builder = UdpTransport::builder().keys(self.keys()).insecure(insecure);
+        self.placed(builder.bind(&at).await.expect("a free port"))
     }
 
     fn proves_deaths(&self) -> bool {
