@@ -88,3 +88,20 @@ async fn a_refusal_names_the_user_and_the_step() {
     let (answer, _) = ask_as(None, leave, "").await;
     assert!(answer.contains("can't tell which user asks: start it with --socket"), "{answer}");
 }
+
+#[tokio::test]
+async fn the_role_of_an_embedding_program_is_an_operators() {
+    let (gms, server) = real_member().await;
+    let _role = gms.role("job").unwrap();
+    gms.watch_view().wait_for(|view| view.as_ref().is_some_and(|it| it.is_job("job"))).await.unwrap();
+    let post = |path: &str, body: &str| {
+        let mut stream = TcpStream::connect(server.local_addr()).unwrap();
+        let headers = format!("{JSON}via: 1.1 proxy\r\nconnection: close\r\ncontent-length: {}", body.len());
+        write!(stream, "POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    let answer = post("/v1/claims", r#"{"role": "job"}"#);
+    assert!(answer.contains("job is the job of an operator"), "{answer}");
+    let answer = post("/v1/drain", "");
+    assert!(answer.contains("give it Options::secret"), "{answer}");
+}
