@@ -15,3 +15,4 @@ pub use crate::members::{
     FORMING, current_list, list_or_stale, listed_in, narrow, shrinks_by_restart, without_measurements,
 };
 pub use crate::seeds::lost_address;
+pub use crate::services::selected_by;

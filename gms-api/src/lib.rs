@@ -52,6 +52,7 @@ mod roles;
 pub mod routes;
 mod runs;
 mod seeds;
+mod services;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
@@ -95,6 +96,7 @@ pub use seeds::{
     AnswerKind, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seed, Seeds, SeedsRequest,
     SeedsStep, SeedsStepRequest,
 };
+pub use services::MemberService;
 pub use values::{Millis, Tags};
 pub use view::{
     Member, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, Warning, WireVersions,

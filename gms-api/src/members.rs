@@ -12,6 +12,7 @@ use gms_core::internal::{Choice, service_key};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::services::entry_in;
 use crate::view::{Member, MemberStatus, State, View};
 
 /// How many members a serving list's version names. It has to fit into a URL.
@@ -109,10 +110,11 @@ pub fn list_or_stale(view: &View, stale_of: Option<&str>) -> Result<MemberList, 
     current_list(view).or_else(|why| if is_wanted { Ok(MemberList::new(view, Some(why))) } else { Err(why) })
 }
 
-/// Turns the list of all members into a serving list.
-pub fn narrow(list: &mut MemberList, choice: Choice) {
+/// Turns a list into the serving list of the `pool` with these tags.
+pub fn narrow(list: &mut MemberList, pool: &[(String, String)], choice: Choice) {
     let ids: BTreeSet<_> = choice.members.iter().map(|it| it.id.to_string()).collect();
-    list.members.retain(|it| ids.contains(&it.id));
+    let chosen = list.members.iter().filter(|it| ids.contains(&it.id));
+    list.members = chosen.filter_map(|it| entry_in(it, pool)).collect();
     list.warning = list.warning.take().into_iter().chain(choice.warning).reduce(|a, b| format!("{a}; {b}"));
     list.awaited = choice.is_awaited;
     list.lost = choice.lost.iter().map(ToString::to_string).collect();

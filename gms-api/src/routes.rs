@@ -159,6 +159,10 @@ routes! {
     DRAIN: Post "/v1/drain", () => 202 JSON MemberAccepted;
     /// Ends a drain.
     UNDRAIN: Post "/v1/undrain", () => 202 JSON MemberAccepted;
+    /// Takes one of the member's services out of service. Its other services and its roles stay.
+    DRAIN_SERVICE: Post "/v1/services/{name}/drain", () => 202 JSON MemberAccepted;
+    /// Ends the drain of one service.
+    UNDRAIN_SERVICE: Post "/v1/services/{name}/undrain", () => 202 JSON MemberAccepted;
     /// Hands a role over to another member.
     MOVE_ROLE: Post "/v1/roles/{name}/move", MoveRequest => 202 JSON MoveAccepted;
     /// Drops a job that nobody asks for any more.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::config::Timing;
+use crate::services::MemberService;
 use crate::values::{Tags, Unknown, words};
 
 /// The cluster as one member sees it.
@@ -239,6 +240,12 @@ pub struct Member {
     /// Whether it serves, or why it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,
+    /// The address of its service, as `IP:PORT`: its own IP address with its tag `port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_addr: Option<String>,
+    /// Its services: the one in its tag `service`, and the named ones. A serving list has only the one that you asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<MemberService>,
     /// Whether this answer may be out of date. Absent within a view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

@@ -16,6 +16,7 @@
 //! No vote, lease or removal depends on this module. T is the member timeout.
 
 mod doubts;
+mod former;
 pub(crate) mod list;
 mod quiet;
 pub(crate) mod roster;

@@ -21,10 +21,14 @@ pub use crate::event::causes::{
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
 pub use crate::followers::serving::{
-    Choice, HEALTH_TAG, PARTIAL, RECENT, Service, UNCHECKED_TAG, check_result, drain_change, keeps_gray,
-    new_check_result, new_drain, service_key,
+    Choice, PARTIAL, RECENT, Service, check_result, drain_change, keeps_gray, new_check_result, new_drain,
+    service_key, services_of,
 };
 pub use crate::followers::{Gray, Shown};
+pub use crate::member::services::{
+    HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, is_services_tag, named_service, named_services,
+    service_in,
+};
 pub use crate::membership::replicas::advice::{DEAD_END, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
@@ -177,6 +181,20 @@ pub fn choose_serving(
     listed: &[u32],
 ) -> Choice {
     gms.choose_serving(view, tags, listed)
+}
+
+/// Starts or ends an operator's drain of a member, or of one of its services. It outlasts a crash.
+///
+/// # Errors
+///
+/// The member has no such service, or can't make requests now.
+#[cfg(feature = "runtime")]
+pub async fn order_drain(
+    gms: &crate::Gms,
+    service: Option<String>,
+    drains: bool,
+) -> Result<(), crate::CommandError> {
+    gms.order_drain(service, drains).await
 }
 
 /// Returns a stream that also reports the leaves that no view shows yet.

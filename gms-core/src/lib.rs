@@ -127,7 +127,7 @@ pub use clients::ClaimError;
 #[doc(inline)]
 pub use event::Event;
 #[doc(inline)]
-pub use member::{Member, MemberId};
+pub use member::{Member, MemberId, NamedService};
 pub use membership::replicas::Reunite;
 pub use model::token::Token;
 #[doc(inline)]

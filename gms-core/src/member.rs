@@ -7,6 +7,7 @@
 
 mod delta;
 mod requests;
+pub(crate) mod services;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ pub use crate::model::identity::{
     ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name,
 };
 pub use crate::wire::v2::EXTENSION_BYTES_MAX;
+pub use services::{NamedService, SERVICES_MAX, ServiceFault};
 
 /// Longest value of a tag, in bytes.
 pub const TAG_VALUE_BYTES_MAX: usize = 128;
@@ -316,6 +318,9 @@ pub enum RecordFault {
     /// An address is unspecified, is multicast, or has port 0.
     #[error("address must have a port and an IP that others can send to: advertise another")]
     Address,
+    /// A named service is invalid, or does not fit.
+    #[error(transparent)]
+    Service(#[from] ServiceFault),
 }
 
 #[cfg(test)]

@@ -21,11 +21,13 @@ pub mod trace;
 
 // Rustdoc lists the methods of `Gms` in the order of their modules, and most programs need these.
 mod builder;
+mod services;
 mod serving;
 mod shutdown;
 
 pub(crate) mod address;
 mod alarm;
+mod drain_file;
 mod driver;
 mod durable;
 mod effects;

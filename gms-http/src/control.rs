@@ -126,8 +126,8 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn forget_role(&self, role: String) -> Result<(), ForgetError>;
     /// Gives a scheduled job an order, and waits for the view that has it.
     async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError>;
-    /// Has its roles handed over, or lets it have some again.
-    async fn drain(&self, drains: bool) -> Result<(), CommandError>;
+    /// Starts or ends the drain of one service, or else of the member.
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError>;
     /// Keeps the cluster at a wire version, or lets it use the newest again.
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError>;
     /// Opens a claim for a client.
@@ -274,8 +274,8 @@ impl Control for Gms {
         self.control_job(role, order).await
     }
 
-    async fn drain(&self, drains: bool) -> Result<(), CommandError> {
-        if drains { Self::drain(self).await } else { Self::undrain(self).await }
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
+        gms_core::internal::order_drain(self, service, drains).await
     }
 
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {

@@ -67,6 +67,8 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::LEAVE, own::leave)
         .json(routes::DRAIN, |call| own::drain(call, true))
         .json(routes::UNDRAIN, |call| own::drain(call, false))
+        .json(routes::DRAIN_SERVICE, |call| own::drain_service(call, true))
+        .json(routes::UNDRAIN_SERVICE, |call| own::drain_service(call, false))
         .json(routes::MOVE_ROLE, roles::move_role)
         .json(routes::FORGET_STANDBYS, roles::forget_standbys)
         .json(routes::FORGET_ROLE, roles::forget)

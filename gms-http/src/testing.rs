@@ -133,8 +133,8 @@ impl Control for Fake {
         Ok(Progress::default())
     }
 
-    async fn drain(&self, drains: bool) -> Result<(), CommandError> {
-        self.note(format!("drain {drains}"));
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
+        self.note(format!("drain {drains}{}", service.map_or_default(|name| format!(" {name}"))));
         Ok(())
     }
 

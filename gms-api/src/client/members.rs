@@ -240,9 +240,7 @@ fn complete(list: &mut MemberList, last: &MemberList, kept: &mut Vec<Member>) {
     kept.retain(is_lacking);
     for member in kept {
         member.quiet = Some(true);
-        if !matches!(member.service, Some(Service::Draining | Service::Leaving)) {
-            member.service = Some(Service::Quiet);
-        }
+        member.withdraw(&Service::Quiet);
         list.members.push(member.clone());
         list.warning.get_or_insert_with(|| PARTIAL.into());
     }

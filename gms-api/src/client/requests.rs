@@ -208,6 +208,16 @@ impl Client {
         self.call(routes::UNDRAIN, "", ()).await
     }
 
+    /// Takes one of the member's services out of the serving list.
+    pub async fn drain_service(&self, name: &str) -> Result<MemberAccepted, Error> {
+        self.call(routes::DRAIN_SERVICE, name, ()).await
+    }
+
+    /// Lets that service serve again.
+    pub async fn undrain_service(&self, name: &str) -> Result<MemberAccepted, Error> {
+        self.call(routes::UNDRAIN_SERVICE, name, ()).await
+    }
+
     /// Hands a role over to the member `to`.
     pub async fn move_role(&self, name: &str, to: &str) -> Result<MoveAccepted, Error> {
         self.call(routes::MOVE_ROLE, name, MoveRequest { to: to.into() }).await

@@ -3,10 +3,12 @@
 //! Each vote is a *seat*. Either fixed addresses (*seeds*) vote, or *replicas* choose their own
 //! voters. A *warning* needs an operator, while a *note* is only advice.
 
+use std::borrow::Cow;
+
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, SeedAnswer, SeedRow, Status};
 use gms_core::internal::Shown;
-use gms_core::internal::{Service, plain_name, shown_seat};
+use gms_core::internal::{Service, plain_name, services_of, shown_seat};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -16,8 +18,8 @@ use super::{micros, replicas, variant_name};
 use crate::values::some;
 use crate::values::{Unknown, whole_millis};
 use crate::{
-    AnswerKind, Member, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Voters, Warning,
-    WireVersions,
+    AnswerKind, Member, MemberService, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Voters,
+    Warning, WireVersions,
 };
 
 /// The value of `schedules` if they are not stored on disk.
@@ -255,10 +257,25 @@ pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
         access: member.access().map(|access| format!("{access:?}").to_lowercase()),
         quiet: None,
         bad_link: None,
-        service: Some(variant_name(Service::of(member, &[])).into()),
+        service: Some(recorded_state(member)),
+        service_addr: member.service_addr().map(|addr| addr.to_string()),
+        services: services(member),
         stale: None,
         unknown: Unknown::default(),
     }
+}
+
+fn recorded_state(member: &gms_core::Member) -> crate::Service {
+    variant_name(Service::of(member, &[])).into()
+}
+
+fn services(member: &gms_core::Member) -> Vec<MemberService> {
+    let row = |(name, entry): (String, Cow<'_, gms_core::Member>)| MemberService {
+        name,
+        addr: entry.service_addr().map(|addr| addr.to_string()),
+        state: recorded_state(&entry),
+    };
+    services_of(member).into_iter().map(row).collect()
 }
 
 /// Fills in which `members` are quiet: they have just missed a heartbeat. A [`Status`] does not say that.
@@ -266,10 +283,8 @@ pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
     let quiet: Vec<String> = quiet.iter().map(ToString::to_string).collect();
     for member in members {
         member.quiet = Some(quiet.contains(&member.id));
-        let is_withdrawing =
-            matches!(member.service, Some(crate::Service::Draining | crate::Service::Leaving));
-        if member.quiet == Some(true) && !is_withdrawing {
-            member.service = Some(crate::Service::Quiet);
+        if member.quiet == Some(true) {
+            member.withdraw(&crate::Service::Quiet);
         }
     }
 }
@@ -281,8 +296,8 @@ pub fn mark_shown(members: &mut [Member], shown: &Shown) {
     let leaving: Vec<String> = shown.leaving.iter().map(ToString::to_string).collect();
     for member in members {
         member.bad_link = gray.contains(&member.id).then_some(true);
-        if leaving.contains(&member.id) && !member.drains {
-            member.service = Some(crate::Service::Leaving);
+        if leaving.contains(&member.id) {
+            member.withdraw(&crate::Service::Leaving);
         }
     }
 }

@@ -81,7 +81,7 @@ pub(crate) struct AttemptArgs {
     pub(crate) start_within: Option<Duration>,
 }
 
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, PartialEq, Debug)]
 #[command(next_help_heading = "Health check")]
 pub(crate) struct HealthArgs {
     /// Shell command that must succeed for this host to have the role
@@ -142,7 +142,7 @@ impl MemberHealthArgs {
     }
 }
 
-fn shell_command(text: &str) -> Result<String, String> {
+pub(super) fn shell_command(text: &str) -> Result<String, String> {
     let check = command(text, "an empty check would always pass")?;
     checks::refuse(&check)?;
     Ok(check)

@@ -17,6 +17,7 @@ mod lock;
 mod roles;
 mod run;
 mod seeds;
+pub(crate) mod services;
 pub(crate) mod settings;
 pub(crate) mod short_names;
 mod simulate;
@@ -257,9 +258,9 @@ pub(crate) enum Command {
     Roles(RolesArgs),
     /// Change the tags of a member
     Tag(TagArgs),
-    /// Take roles and requests off a member, so that it can leave
+    /// Take roles and requests off a member, or requests off one service
     Drain(DrainWaitArgs),
-    /// Let a member have roles and requests again after `gms drain`
+    /// Let a member or a service have work again after `gms drain`
     Undrain(DrainArgs),
     /// Follow events: who joined, left or crashed
     Events(EventsArgs),

@@ -261,13 +261,18 @@ pub(crate) struct LogsArgs {
 const DRAIN_EXAMPLES: &str = "\
 Examples:
   gms drain && gms leave
-  gms drain --wait && reboot";
+  gms drain --wait && reboot
+  gms drain web && systemctl restart web && gms undrain web
+
+A clean stop of the member ends its drains. With a state directory, a crash does not.";
 
 /// Arguments of `gms drain`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct DrainWaitArgs {
     /// Return only when the member has no role or lock left, however long that takes
+    ///
+    /// For a service, return when the cluster has its drain.
     #[arg(long)]
     pub(crate) wait: bool,
     #[command(flatten)]
@@ -278,6 +283,9 @@ pub(crate) struct DrainWaitArgs {
 #[derive(Args, Clone, Debug)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct DrainArgs {
+    /// Only this service [default: the member, with its roles and all its services]
+    #[arg(value_name = "SERVICE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) service: Option<String>,
     #[command(flatten)]
     pub(crate) at: At,
     #[command(flatten)]

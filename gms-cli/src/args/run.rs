@@ -14,6 +14,7 @@ use gms_core::config::{CrashDetection, HeartbeatRecipients};
 use gms_core::internal::{Join, members_only_name, parse_join};
 
 use super::job::MemberHealthArgs;
+use super::services::{self, ServiceList, ServiceSettings};
 use super::transport::{QuicArgs, TransportName};
 use super::values::{self, Advertised, HttpAddr, OrOff, Place};
 
@@ -44,7 +45,7 @@ Environment:
 Signals:
   SIGTERM, SIGINT  Leave the cluster, then exit. If that takes too long, send
                    another after a second: it exits at once.
-  SIGHUP           Read the key file and the TLS files again.
+  SIGHUP           Read the key, the TLS files and the services again.
 
 Exit codes:
   0  Left the cluster
@@ -150,6 +151,20 @@ pub(crate) struct RunArgs {
     pub(crate) member: MemberArgs,
     #[command(flatten)]
     pub(crate) service: MemberHealthArgs,
+    /// A service of this host, such as `web = { port = 8080, health_cmd = "curl -fsS localhost:8080" }`
+    ///
+    /// Repeat the flag for each service, or give each a line. In gms.toml, write tables such as `[service.web]`, which a
+    /// reload applies. A service may also have `health_interval`, `health_timeout`, `health_fall` and `health_rise`.
+    /// `gms members --serving --tag service=web` finds it. The member's own check does not affect it.
+    #[arg(
+        long = "service",
+        env = "GMS_SERVICE",
+        value_name = "NAME={…}",
+        value_parser = services::parse,
+        hide_short_help = true,
+        help_heading = "Health check of the member's service"
+    )]
+    pub(crate) service_lists: Vec<ServiceList>,
     #[command(flatten)]
     pub(crate) quic: QuicArgs,
     #[command(flatten)]
@@ -157,6 +172,11 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    /// The named services.
+    pub(crate) fn services(&self) -> Vec<ServiceSettings> {
+        self.service_lists.iter().flat_map(|list| list.0.clone()).collect()
+    }
+
     /// Whether `--join` begins with `any:`.
     pub(crate) fn is_replica(&self) -> bool {
         matches!(parse_join(&self.join), Ok(Join::Any(_)))

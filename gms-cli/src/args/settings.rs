@@ -14,6 +14,7 @@ use clap::{Arg, ArgAction, Command};
 use gms_text::{excerpt, limits};
 use toml::{Spanned, Value};
 
+use super::services::{self, ServiceSettings};
 use super::values::OrOff;
 use super::{RunArgs, habits};
 use crate::exit::Failure;
@@ -21,6 +22,9 @@ use crate::package;
 
 /// Flags that take a whole list as their one value.
 const LISTS_IN_ONE_VALUE: [&str; 3] = ["at", "log", "success-codes"];
+
+/// The flag that a file sets with tables.
+pub(crate) const SERVICE: &str = "service";
 
 /// What a file sets, with the names of the flags.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -144,7 +148,7 @@ impl Settings {
     /// An error has the line number, and what is wrong there.
     fn parse(text: &str) -> Result<Self, (usize, String)> {
         check_size(text)?;
-        let line = |offset| text[..text.floor_char_boundary(offset)].matches('\n').count() + 1;
+        let line = |offset| line_at(text, offset);
         let keys: BTreeMap<Spanned<String>, Value> = toml::from_str(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
             let hint = text.lines().nth(line - 1).and_then(lookalike).unwrap_or_default();
@@ -157,7 +161,11 @@ impl Settings {
             let arg = known(&all)
                 .find(|arg| arg.get_long() == Some(&flag))
                 .ok_or_else(|| (line, unknown(&key, &all)))?;
-            let values = values(&value).ok_or_else(|| (line, unusable(&key, &value)))?;
+            let values = if flag == SERVICE && value.is_table() {
+                services::values_in(text).map_err(|(offset, wrong)| (line_at(text, offset), wrong))?
+            } else {
+                values(&value).ok_or_else(|| (line, unusable(&key, &value)))?
+            };
             check(arg, &values).map_err(|wrong| (line, wrong))?;
             if let Some(kind) = wrong_kind(arg, &value) {
                 // `true` would always pass, and a list would be joined with commas.
@@ -183,6 +191,12 @@ impl Settings {
         let flags: BTreeSet<_> = self.values.keys().chain(other.values.keys()).collect();
         let changed = flags.into_iter().filter(|flag| self.values.get(*flag) != other.values.get(*flag));
         changed.map(|flag| flag.replace('-', "_")).collect()
+    }
+
+    /// The named services. Reading the file has checked them.
+    pub(crate) fn services(&self) -> Vec<ServiceSettings> {
+        let values = self.values.get(SERVICE).into_iter().flatten();
+        values.filter_map(|text| services::parse(text).ok()).flat_map(|list| list.0).collect()
     }
 
     /// Whether the file sets this flag.
@@ -238,6 +252,10 @@ pub(crate) fn without_effect(args: &RunArgs) -> Vec<String> {
         ),
     ];
     rules.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+}
+
+fn line_at(text: &str, offset: usize) -> usize {
+    text[..text.floor_char_boundary(offset)].matches('\n').count() + 1
 }
 
 /// Web pages and word processors put in characters that look right, which the parser can't explain.
@@ -323,6 +341,7 @@ fn values(value: &Value) -> Option<Vec<String>> {
 fn unusable(key: &str, value: &Value) -> String {
     match value {
         _ if key == "tag" => r#"tag is a list of strings: write tag = ["service=web"]"#.into(),
+        _ if key == SERVICE => "write a table for each service, such as [service.web]".into(),
         Value::Table(_) => format!("{key} can't be a table: write {key} = \"VALUE\""),
         Value::Float(_) | Value::Datetime(_) => {
             format!("{key} can't be a fraction or a date: write its value in quotes")
@@ -336,6 +355,9 @@ pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
     if is_check(arg) {
         // clap would quote the command, and status shows the error of a reload to all.
         super::checks::refuse(&values.concat())?;
+    }
+    if arg.get_long() == Some(SERVICE) {
+        return values.iter().try_for_each(|text| services::parse(text).map(drop));
     }
     let arg = detached(arg).env(Resettable::Reset);
     let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));

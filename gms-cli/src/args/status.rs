@@ -68,6 +68,7 @@ const WAIT_EXAMPLES: &str = "\
 Examples:
   gms wait && ./start-the-application
   gms undrain && gms wait --serving
+  gms undrain web && gms wait --serving web
   gms wait --members 5 --ready --timeout 2m
 
 If the wait is long, it says on stderr what is missing. Exits with code 1 when
@@ -83,9 +84,12 @@ pub(crate) struct WaitArgs {
     /// Wait until the member you ask may act for the cluster [default without --members]
     #[arg(long)]
     pub(crate) ready: bool,
-    /// Wait until the member you ask is ready, passes its health check and does not drain
+    /// Wait until the member you ask is ready, passes its health checks and does not drain
     #[arg(long)]
     pub(crate) serving: bool,
+    /// With --serving: wait only for this service [default: the member and all its services]
+    #[arg(value_name = "SERVICE", requires = "serving")]
+    pub(crate) service: Option<String>,
     /// How long to wait; the default grows with a member timeout above 5s
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::duration)]
     pub(crate) timeout: Duration,

@@ -15,13 +15,21 @@ use gms_text::{escape, excerpt};
 use crate::args::environment::{blame_usage, without_empty_variables};
 use crate::args::lists::split_member;
 use crate::args::settings::{
-    Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
+    SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
 };
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, doubts, short_names};
 use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
 use crate::exit::{Code, Failure};
 use crate::{output, package};
+
+/// It comes last, because a table takes all settings that follow it.
+const SERVICE_TEMPLATE: &str = "
+# A table for each service of this host. All other settings must stand above the first.
+# [service.web]
+# port = 8080
+# health_cmd = \"curl -fsS http://127.0.0.1:8080/\"
+";
 
 pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
     let run = all_flags();
@@ -200,7 +208,7 @@ fn template(run: &Command) -> String {
         "# Settings of `gms run`, `gms lead`, `gms cron` and `gms lock`. Remove the # in front of those you need.\n\
          # Variables (GMS_NAME) win over this file, and flags (--name) over both.\n",
     );
-    for arg in known(run) {
+    for arg in known(run).filter(|arg| arg.get_long() != Some(SERVICE)) {
         let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
         let default = arg.get_default_values().first().map(|value| value.to_string_lossy().into_owned());
         let example = match (default, arg.get_value_names()) {
@@ -215,7 +223,7 @@ fn template(run: &Command) -> String {
             arg.get_long().unwrap_or_default().replace('-', "_")
         );
     }
-    text
+    text + SERVICE_TEMPLATE
 }
 
 #[cfg(test)]
@@ -229,7 +237,8 @@ mod tests {
         let text = template(&run);
         for arg in known(&run) {
             let key = arg.get_long().unwrap().replace('-', "_");
-            assert!(text.contains(&format!("\n# {key} = ")), "{key}");
+            let line = if key == SERVICE { "\n# [service.".into() } else { format!("\n# {key} = ") };
+            assert!(text.contains(&line), "{key}");
         }
     }
 

@@ -1,13 +1,13 @@
 //! `gms drain`: takes a member out of service, as before maintenance. It hands its jobs, locks and
 //! shards (its *roles*) to others.
 //!
-//! With `--wait`, it polls until the member owns none.
+//! With `--wait`, it polls until the member owns none. With a name, it takes only that service out.
 
 use std::time::Duration;
 
-use gms_api::JobState;
 use gms_api::client::Client;
 use gms_api::groups::{self, Row};
+use gms_api::{JobState, Service};
 use gms_core::clock;
 use gms_core::roles::label;
 
@@ -19,6 +19,9 @@ use crate::{output, remote};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
+    if let Some(service) = &args.member.service {
+        return drain_service(args, service).map(|()| Code::Success);
+    }
     let name = remote::writer(&args.member.at, &args.member.secret)?.ask(Client::drain)?.member;
     if args.wait {
         wait(&name, &args.member.at)?;
@@ -31,6 +34,37 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
         ))?;
     }
     Ok(Code::Success)
+}
+
+fn drain_service(args: &DrainWaitArgs, service: &str) -> Result<(), Failure> {
+    let member = remote::writer(&args.member.at, &args.member.secret)?;
+    let name = member.ask(async |client| client.drain_service(service).await)?.member;
+    if args.wait {
+        wait_for_service(&name, service, &args.member.at)?;
+    }
+    output::one_line(&format!(
+        "{service} on {name} drains, so it gets no requests until gms undrain {} or a restart",
+        gms_text::argument(service)
+    ))
+}
+
+/// Waits until a view shows the drain of `service` on the member `name`.
+fn wait_for_service(name: &str, service: &str, at: &At) -> Result<(), Failure> {
+    let member = remote::first_reader(at)?;
+    let end = clock::now() + at.timeout;
+    loop {
+        let view = member.ask(gms_api::internal::peek_view)?;
+        let mut services = view.members.iter().filter(|it| it.name == name).flat_map(|it| &it.services);
+        if services.any(|it| it.name == service && it.state == Service::Draining) {
+            return Ok(());
+        }
+        if clock::now() > end {
+            return Err(Failure::fault(format!(
+                "the cluster has not confirmed the drain of {service} on {name}: see gms status"
+            )));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// Waits until `name` owns no role. The timeout runs only while the drain can't be confirmed.

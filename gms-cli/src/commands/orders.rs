@@ -10,10 +10,17 @@ use crate::exit::{Code, Failure};
 use crate::render::{tags_text, words};
 use crate::{output, remote};
 
-/// `gms undrain`: lets a member own *roles* (jobs, locks and shards) again.
+/// `gms undrain`: lets a member own *roles* (jobs, locks and shards) again, or one service get requests.
 pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
-    let name = remote::writer(&args.at, &args.secret)?.ask(Client::undrain)?.member;
-    output::one_line(&format!("{name} no longer drains"))?;
+    let member = remote::writer(&args.at, &args.secret)?;
+    let undrained = match &args.service {
+        Some(service) => {
+            let name = member.ask(async |client| client.undrain_service(service).await)?.member;
+            format!("{service} on {name}")
+        }
+        None => member.ask(Client::undrain)?.member,
+    };
+    output::one_line(&format!("{undrained} no longer drains"))?;
     Ok(Code::Success)
 }
 

@@ -59,7 +59,8 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
         let has_answered = answer.is_ok();
         let missing = match answer {
             Ok(view) if args.serving => {
-                let missing = missing(&view, args.members, true).or_else(|| not_serving(&view));
+                let missing = missing(&view, args.members, true)
+                    .or_else(|| not_serving(&view, args.service.as_deref()));
                 if missing.is_none() {
                     warn_if_few_serve(&view, args.members.unwrap_or(0));
                 }
@@ -122,13 +123,24 @@ fn warn_if_few_serve(view: &View, wanted: usize) {
     }
 }
 
-fn not_serving(view: &View) -> Option<String> {
+/// Says what does not serve: that `service`, or else the member or any of its services.
+fn not_serving(view: &View, service: Option<&str>) -> Option<String> {
     let me = &view.me;
-    match view.members.iter().find(|it| it.id == view.id).and_then(|it| it.service.as_ref()) {
-        Some(Service::Serving) => None,
-        Some(state) => Some(format!("{me} is {state} (see gms why {})", gms_text::argument(me))),
-        None => Some(format!("{me} does not say whether it serves")),
+    let own = view.members.iter().find(|it| it.id == view.id);
+    let Some((own, state)) = own.and_then(|own| Some((own, own.service.as_ref()?))) else {
+        return Some(format!("{me} does not say whether it serves"));
+    };
+    let see_why = format!("(see gms why {})", gms_text::argument(me));
+    if service.is_none() && *state != Service::Serving {
+        return Some(format!("{me} is {state} {see_why}"));
     }
+    let mut awaited = own.services.iter().filter(|it| service.is_none_or(|name| it.name == name)).peekable();
+    // A reload may be about to add it.
+    if let (Some(name), None) = (service, awaited.peek()) {
+        return Some(format!("{me} has no service {name:?} (see gms members)"));
+    }
+    let out = awaited.find(|it| it.state != Service::Serving)?;
+    Some(format!("{} on {me} is {} {see_why}", out.name, out.state))
 }
 
 #[cfg(test)]

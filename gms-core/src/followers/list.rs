@@ -176,11 +176,17 @@ impl MemberList {
     }
 
     /// Corrects a `choice` for a follower in another process, which may know more than the member `me`.
-    pub fn spare_follower(&self, me: &MemberId, listed: &[u32], choice: &mut Choice) {
+    pub fn spare_follower(
+        &self,
+        me: &MemberId,
+        tags: &[(String, String)],
+        listed: &[u32],
+        choice: &mut Choice,
+    ) {
         if let Some(ledger) = &self.ledger
             && self.shown.partial.is_some()
         {
-            ledger.spare_follower(me, listed, self.shown.is_filling, choice);
+            ledger.spare_follower(me, tags, listed, self.shown.is_filling, choice);
         }
     }
 

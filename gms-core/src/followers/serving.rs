@@ -7,34 +7,34 @@
 //! that served *recently* stay in. That counts back from the pool's last serving moment, so it never runs out.
 //! A *gray* member still answers some requests. So if gray members outnumber the serving ones, they stay in too.
 //!
+//! A host's named services each have an [entry](crate::member::services), which the rule takes for a member.
+//!
 //! The hard case is a restart of all members while their services keep running. For a moment the pool
 //! has no members, and the asked member has forgotten who served. So the list that a follower already
 //! has counts as recent too, and a pool that is probably coming back is *awaited* instead of empty.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::services::{
+    HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, named_service, named_services,
+};
 use crate::member::{Member, MemberId};
 use crate::time::Timestamp;
 use crate::view::View;
 
 use super::Gray;
+use super::former::{Change, Former, Formers};
 
-/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
-pub const HEALTH_TAG: &str = "gms.health";
-/// Marks a `failing` that only stands for a missing first result. It is a tag of its own, because
-/// 0.1.11 reads it so.
-pub const UNCHECKED_TAG: &str = "gms.unchecked";
 /// Members that drop out within this time of each other may share the cause.
 pub const RECENT: Duration = Duration::from_secs(30);
 /// Says why a follower keeps members that its own member does not know.
 pub const PARTIAL: &str = "the member has just started, and may be cut off from the others";
 /// For how many member timeouts a member that went may just be restarting.
 pub(super) const RESTART_TIMEOUTS: u32 = 2;
-/// How many former servers are remembered.
-const FORMER_MAX: usize = 1024;
 
 /// Returns whether a member's health check passes, if its `new` record has another result than the `old` one.
 pub fn new_check_result(old: &Member, new: &Member) -> Option<bool> {
@@ -70,6 +70,15 @@ pub fn drain_change(name: &str, drains: bool) -> String {
     } else {
         format!("{name} no longer drains")
     }
+}
+
+/// Returns the name and entry of each service of a member, in the short form or named.
+pub fn services_of(member: &Member) -> Vec<(String, Cow<'_, Member>)> {
+    let named = named_services(&member.tags);
+    let short = member.tag(SERVICE_TAG).filter(|name| named.iter().all(|it| it.name() != *name));
+    let short = short.map(|name| (name.to_owned(), Cow::Borrowed(member)));
+    let named = named.iter().map(|it| (it.name().to_owned(), Cow::Owned(it.entry(member))));
+    short.into_iter().chain(named).collect()
 }
 
 /// Whether a member serves, or the first reason why it does not.
@@ -143,18 +152,6 @@ pub fn service_key(member: &Member) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
-/// A member that has stopped serving. It may serve again by now.
-#[derive(Clone, Debug)]
-struct Former {
-    key: u32,
-    record: Arc<Member>,
-    served_until: Timestamp,
-    /// When it began to shut down, or went.
-    went_at: Option<Timestamp>,
-    /// Whether it served until a new incarnation took its place.
-    is_relieved: bool,
-}
-
 /// The members, and which of them served until when. Clones are cheap.
 #[derive(Clone, Debug)]
 pub(crate) struct Ledger {
@@ -164,8 +161,7 @@ pub(crate) struct Ledger {
     /// The members that say that they leave, sorted.
     pub(crate) leaving: Vec<MemberId>,
     since: Timestamp,
-    /// The latest change comes first.
-    former: Arc<VecDeque<Former>>,
+    former: Formers,
 }
 
 /// The answer for one pool.
@@ -189,7 +185,7 @@ impl Ledger {
             gray: Vec::new(),
             leaving: Vec::new(),
             since: now,
-            former: Arc::default(),
+            former: Formers::default(),
         }
     }
 
@@ -212,25 +208,30 @@ impl Ledger {
         let changed = old.records_apart_from(&self.view).map(|member| &member.id);
         for before in changed.chain(&self.quiet).chain(new_leavers).filter_map(|id| old.record(id)) {
             let was = Service::as_heard(before, &was_quiet, &was_leaving);
-            let is = self.view.member(&before.id).map(|member| self.service(member));
-            if is == Some(was) {
+            let after = self.view.member(&before.id);
+            let is = after.map(|member| self.service(member));
+            let has_successor = after.is_none() && self.view.by_name(&before.name).is_some();
+            if is != Some(was) {
+                self.former.note(now, None, Change { before: Arc::clone(before), was, is, has_successor });
+            } else if after.is_some_and(|after| after.tags == before.tags) {
                 continue;
             }
-            let (key, former) = (service_key(before), Arc::make_mut(&mut self.former));
-            let known = former.iter().position(|it| it.key == key).and_then(|place| former.remove(place));
-            let until = if was == Service::Serving { Some(now) } else { known.map(|it| it.served_until) };
-            if let Some(served_until) = until {
-                let went_at = matches!(is, None | Some(Service::Leaving)).then_some(now);
-                let is_relieved =
-                    was == Service::Serving && is.is_none() && self.view.by_name(&before.name).is_some();
-                former.truncate(FORMER_MAX - 1);
-                former.push_front(Former {
-                    key,
-                    record: Arc::clone(before),
-                    served_until,
-                    went_at,
-                    is_relieved,
-                });
+            for service in named_services(&before.tags) {
+                let entry = Arc::new(service.entry(before));
+                let was = Service::as_heard(&entry, &was_quiet, &was_leaving);
+                let is = match after.map(|it| (it, named_service(&it.tags, service.name()))) {
+                    Some((after, Some(service))) => Some(self.service(&service.entry(after))),
+                    // A service that was removed has changed pools, and is not coming back.
+                    Some((_, None)) => continue,
+                    None => None,
+                };
+                if is != Some(was) {
+                    self.former.note(
+                        now,
+                        Some(service.name()),
+                        Change { before: entry, was, is, has_successor },
+                    );
+                }
             }
         }
     }
@@ -240,7 +241,7 @@ impl Ledger {
         let key = service_key(joiner);
         match self.view.by_name(&joiner.name) {
             Some(held) if held.id != joiner.id => self.service(held) == Service::Serving,
-            _ => self.former.iter().any(|it| it.key == key && it.is_relieved),
+            _ => self.former.of_members().any(|it| it.key == key && it.is_relieved),
         }
     }
 
@@ -254,11 +255,12 @@ impl Ledger {
         listed: &[u32],
         silent: &[MemberId],
     ) -> Choice {
-        let is_in_pool = |member: &Member| tags.iter().all(|(key, value)| member.tag(key) == Some(value));
         let state = |member: &Member| self.service(member);
-        let pool = self.view.members().iter().map(|row| &row.member).filter(|it| is_in_pool(it));
+        let records = self.view.members().iter().map(|row| &row.member);
+        let entries = Vec::from_iter(records.clone().filter_map(|it| entry_in(it, tags)));
+        let pool = entries.iter();
         let silent: BTreeSet<_> = silent.iter().copied().collect();
-        let former: Vec<_> = self.former.iter().filter(|it| is_in_pool(&it.record)).collect();
+        let former: Vec<_> = self.former.of_pool(tags).collect();
         let mut choice = Choice { lost: self.lost_hosts(&former, &silent), ..Choice::default() };
 
         self.add_serving(pool.clone(), &mut choice);
@@ -284,12 +286,12 @@ impl Ledger {
         }
 
         // Waiting must not keep a member in the follower's list that was taken out, or is lost.
-        let is_out =
-            |it: &&Member| state(it) == Service::Draining || !is_in_pool(it) || silent.contains(&it.id);
-        let gone = former.iter().filter(|it| it.went_at.is_some()).map(|it| &*it.record);
-        let must_drop =
-            self.view.records().chain(gone).filter(is_out).any(|it| listed.contains(&service_key(it)));
-        let went_at = recent.filter(|it| !is_out(&&*it.record)).filter_map(|it| it.went_at).max();
+        let is_out = |record: &Arc<Member>| {
+            entry_in(record, tags).is_none_or(|it| state(&it) == Service::Draining || silent.contains(&it.id))
+        };
+        let gone = former.iter().filter(|it| it.went_at.is_some()).map(|it| &it.record);
+        let must_drop = records.chain(gone).filter(|it| listed.contains(&service_key(it))).any(is_out);
+        let went_at = recent.filter(|it| !is_out(&it.record)).filter_map(|it| it.went_at).max();
         // A member that has just started can't know who went before that.
         let may_return =
             now.since(went_at.unwrap_or(self.since)) < self.view.timing().member_timeout * RESTART_TIMEOUTS;
@@ -324,18 +326,22 @@ impl Ledger {
     pub(crate) fn spare_follower(
         &self,
         me: &MemberId,
+        tags: &[(String, String)],
         listed: &[u32],
         is_filling: bool,
         choice: &mut Choice,
     ) {
         let known: BTreeSet<_> =
-            self.view.records().map(service_key).chain(self.former.iter().map(|it| it.key)).collect();
+            self.view.records().map(service_key).chain(self.former.of_members().map(|it| it.key)).collect();
         let unknown = listed.iter().filter(|key| !known.contains(key)).count();
-        let is_drained =
-            |it: &Member| Service::of(it, &[]) == Service::Draining && listed.contains(&service_key(it));
+        let is_drained = |record: &Arc<Member>| {
+            let entry = entry_in(record, tags).unwrap_or_else(|| Arc::clone(record));
+            Service::of(&entry, &[]) == Service::Draining && listed.contains(&service_key(record))
+        };
+        let has_drain = || self.view.members().iter().any(|row| is_drained(&row.member));
         let is_backend = |it: &Arc<Member>| it.id != *me && self.service(it) == Service::Serving;
         let may_be_cut_off = unknown * 2 >= listed.len() && !choice.members.iter().any(is_backend);
-        if unknown > 0 && (is_filling || may_be_cut_off) && !self.view.records().any(is_drained) {
+        if unknown > 0 && (is_filling || may_be_cut_off) && !has_drain() {
             *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };
         }
     }

@@ -16,8 +16,9 @@ use tokio::time::timeout;
 use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
 use crate::event::causes::{Advice, founding};
-use crate::followers::serving::{HEALTH_TAG, UNCHECKED_TAG};
+use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag, with_services};
 use crate::member::{Endpoint, MemberId, is_name};
+use crate::member::{NamedService, ServiceFault};
 use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 use crate::model::token::Token;
 use crate::runtime::address::advertise::{self, Advertise};
@@ -25,6 +26,7 @@ use crate::runtime::address::host_name::{FollowedName, HostName};
 use crate::runtime::address::network::Network;
 use crate::runtime::address::resolve::{self, LocalAddresses, Resolver};
 use crate::runtime::alarm;
+use crate::runtime::drain_file::DrainFile;
 use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
@@ -53,6 +55,7 @@ const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::
 pub struct Builder {
     setup: Setup,
     seeds: Vec<String>,
+    services: Vec<NamedService>,
     seat: Option<String>,
     voters: Option<u8>,
     trust_dns: Option<Duration>,
@@ -84,6 +87,7 @@ impl Builder {
         Self {
             setup: Setup::new(Config::new(cluster), NOWHERE),
             seeds: Vec::new(),
+            services: Vec::new(),
             seat: None,
             voters: None,
             trust_dns: None,
@@ -212,6 +216,23 @@ impl Builder {
     /// [`Gms::set_health`]. That takes two of its tags until the first report, and then one.
     pub fn reports_health(self) -> Self {
         self.tag(HEALTH_TAG, "failing").tag(UNCHECKED_TAG, "true")
+    }
+
+    /// Adds a service of this host. [`Gms::watch_serving`] finds it by the tag `service`.
+    ///
+    /// Each service has its own health and drain, and the member's own [health](Gms::set_health) does not affect it.
+    /// A member has at most [`SERVICES_MAX`](crate::member::SERVICES_MAX), which take one of its tags for every three to ten.
+    ///
+    /// ```
+    /// use gms_core::{Gms, NamedService};
+    ///
+    /// let builder = Gms::builder("shop")
+    ///     .service(NamedService::new("web").port(8080).reports_health())
+    ///     .service(NamedService::new("metrics").port(9100));
+    /// ```
+    pub fn service(mut self, service: NamedService) -> Self {
+        self.services.push(service);
+        self
     }
 
     /// Names this member's vote: the entry of the seed list that leads to it.
@@ -506,6 +527,8 @@ impl Builder {
         }
         setup.is_local = Some(setup.config.is_local(bound.addr) || transport.is_in_memory());
         let state_dir = self.load_state(state_dir, bound.addr, &mut setup);
+        let default_dir = self.default_dir(&setup, bound.addr).filter(|_| setup.has_default_dir);
+        let drain_file = DrainFile::restore(self.state_dir.as_deref().or(default_dir.as_deref()), &mut setup);
         let tokens = self.token_file.map(open_token_file).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
         let here = LocalAddresses {
@@ -517,6 +540,7 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.may_move = may_move;
+        driver.drain_file = drain_file;
         driver.own_name = own_name;
         if guess.is_none() {
             driver.make_home();
@@ -611,11 +635,23 @@ impl Builder {
             }
         };
         self.check_mode()?;
+        setup.tags = self.all_tags().map_err(|fault| StartError::Member {
+            name: setup.name.clone().unwrap_or_default(),
+            fault: fault.into(),
+        })?;
         setup.stores_seeds &= !self.members_only;
         if setup.durable_schedules && !setup.stores_seeds {
             return Err(ConfigError::NoStateDir.into());
         }
         Ok((setup, hosts))
+    }
+
+    /// Returns the member's tags, with those that carry its services.
+    fn all_tags(&self) -> Result<Vec<(String, String)>, ServiceFault> {
+        if self.setup.tags.iter().any(|(key, _)| is_services_tag(key)) {
+            return Err(ServiceFault::ReservedTag);
+        }
+        with_services(&self.setup.tags, &self.services)
     }
 
     /// Refuses what contradicts `members_only`, or its absence.

@@ -20,6 +20,7 @@ mod family;
 mod loop_timer;
 mod replica;
 mod requests;
+mod services;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -46,6 +47,7 @@ use crate::roles::{Progress, names_max};
 use crate::runtime::address::host_name::FollowedName;
 use crate::runtime::address::network::Network;
 use crate::runtime::address::resolve::Resolver;
+use crate::runtime::drain_file::DrainFile;
 use crate::runtime::effects::{Completion, Effects};
 use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
@@ -119,6 +121,7 @@ pub(super) struct Driver {
     pub(super) network: Option<Network>,
     /// Where the seeds' names led last, if the member has a state directory.
     pub(super) last_addresses: Option<LastAddresses>,
+    pub(super) drain_file: DrainFile,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
     /// The seeds that the resolver follows.
     resolved: Vec<SeedName>,
@@ -210,6 +213,7 @@ impl Driver {
             own_name: None,
             network: None,
             last_addresses: None,
+            drain_file: DrainFile::default(),
             state_writer: None,
             resolved: Vec::new(),
             token_file,

@@ -23,7 +23,7 @@ use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveErro
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
 use crate::io::{Command, Update};
-use crate::member::MemberId;
+use crate::member::{MemberId, NamedService};
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress};
 use crate::membership::seed_plan::Target;
@@ -64,6 +64,7 @@ pub(super) enum Request {
         remove: Vec<String>,
         reply: Reply<Result<Tags, CommandError>>,
     },
+    Services(ServiceCall, Reply<Result<(), CommandError>>),
     ChangeSeeds {
         change: SeedChange,
         confirmed: Vec<SeedName>,
@@ -132,6 +133,22 @@ pub(super) enum Request {
     /// Blocks the driver until the sender is dropped, and then handles the request.
     #[cfg(test)]
     Stall(std::sync::mpsc::Receiver<()>, Box<Self>),
+}
+
+/// A change of this member's services.
+#[derive(Debug)]
+pub(super) enum ServiceCall {
+    Declare(Vec<NamedService>),
+    Report {
+        name: String,
+        passes: bool,
+    },
+    /// An operator's drain of one service, or else of the member. The driver drops `stored` once it is on disk.
+    Drain {
+        service: Option<String>,
+        drains: bool,
+        stored: oneshot::Sender<()>,
+    },
 }
 
 /// Keys and values.

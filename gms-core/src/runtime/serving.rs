@@ -17,9 +17,10 @@ use crate::event::causes::{JoinCause, OwnSettings};
 use crate::event::status::PeerReport;
 use crate::event::{JoinRefusal, SeedAnswer};
 use crate::followers::list::MemberList;
-use crate::followers::serving::{Choice, HEALTH_TAG, UNCHECKED_TAG, service_key};
+use crate::followers::serving::{Choice, service_key};
 use crate::io::CommandError;
 use crate::member::Member;
+use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::streams::followers::Following;
@@ -179,6 +180,9 @@ impl Gms {
     /// [pass its check](Self::set_health). If quietness and checks would leave none, those that served
     /// recently stay in. While this member is cut off or rejoins, it goes by its last view.
     ///
+    /// The tag `service` also finds [named services](crate::Builder::service). Each member in the list then has the
+    /// tags `service` and `port` of that service, and its [address](Member::service_addr).
+    ///
     /// # Examples
     ///
     /// ```
@@ -222,7 +226,7 @@ impl Gms {
         known.note_services(clock::now(), view);
         let choices = &self.parts().0.choices;
         let mut choice = choices.lock().unwrap_or_else(PoisonError::into_inner).choose(&known, tags, listed);
-        known.spare_follower(&self.me().id, listed, &mut choice);
+        known.spare_follower(&self.me().id, tags, listed, &mut choice);
         choice
     }
 

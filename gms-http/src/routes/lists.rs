@@ -76,7 +76,7 @@ async fn wait(
             return Err(unknown(PARTIAL));
         }
         if let Some((tags, view)) = serving_tags.zip(records) {
-            narrow(&mut list, app.control.choose_serving(view, tags, &listed));
+            narrow(&mut list, tags, app.control.choose_serving(view, tags, &listed));
         }
         if list.awaited && !listed.is_empty() {
             return Err(unknown(&list.warning.unwrap_or_default()));

@@ -5,6 +5,8 @@ use gms_api::convert::{self, HEALTH_TAG, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
 use gms_core::CommandError;
 use gms_core::event::{State, StopReason};
+use gms_core::internal::{SERVICE_TAG, is_services_tag, services_of};
+use gms_core::member::ServiceFault;
 use gms_core::wire::WireVersion;
 
 use super::call::Call;
@@ -37,8 +39,29 @@ pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
 }
 
 pub(super) async fn drain(Call { app, .. }: Call, drains: bool) -> Result<MemberAccepted, Problem> {
-    app.control.drain(drains).await?;
+    app.control.drain(None, drains).await?;
     Ok(convert::member_accepted(app.status().await?.me.name))
+}
+
+pub(super) async fn drain_service(
+    Call { app, name, .. }: Call,
+    drains: bool,
+) -> Result<MemberAccepted, Problem> {
+    let drained = app.control.drain(Some(name.clone()), drains).await;
+    let me = app.status().await?.me;
+    if drained != Err(CommandError::Record(ServiceFault::Unknown.into())) {
+        drained?;
+        return Ok(convert::member_accepted(me.name));
+    }
+    if me.tag(SERVICE_TAG) == Some(&name) {
+        return Err(Problem::conflict(format!(
+            "{name} is only a tag of {}, and has no drain of its own: drain the whole member, or make it a named service",
+            me.name
+        )));
+    }
+    let names = Vec::from_iter(services_of(&me).into_iter().map(|(name, _)| name));
+    let known = if names.is_empty() { "none".into() } else { names.join(", ") };
+    Err(Problem::not_found(format!("{} has no service {name:?}: it has {known}", me.name)))
 }
 
 pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted, Problem> {
@@ -59,7 +82,8 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
         return Err(CommandError::NotNow.into());
     }
     let tags = call.app.control.change_tags(set.into_iter().collect(), remove).await?;
-    Ok(convert::tags_accepted(status.me.name, tags.into_iter().collect()))
+    let own_tags = tags.into_iter().filter(|(key, _)| !is_services_tag(key));
+    Ok(convert::tags_accepted(status.me.name, own_tags.collect()))
 }
 
 pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {

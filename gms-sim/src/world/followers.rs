@@ -89,7 +89,7 @@ impl World {
         }
         let now = process.clock.local(self.now);
         let Some(mut choice) = process.list.choose(now, &follower.tags, &follower.listed) else { return };
-        process.list.spare_follower(&process.member.id, &follower.listed, &mut choice);
+        process.list.spare_follower(&process.member.id, &follower.tags, &follower.listed, &mut choice);
         if choice.is_awaited {
             return;
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use gms_api::Member;
 use gms_api::convert::HEALTH_TAG;
-use gms_api::internal::without_measurements;
+use gms_api::internal::{selected_by, without_measurements};
 use gms_core::Timestamp;
 use gms_core::internal::{RECENT, keeps_gray};
 
@@ -34,13 +34,12 @@ impl Recent {
 
 /// Applies the filters.
 pub(super) fn select(args: &MembersArgs, members: &[Member], recent: &Recent) -> Vec<Member> {
-    let is_wanted = |member: &&Member| {
-        let has = |key: &str, value: &str| member.tags.get(key).is_some_and(|it| it == value);
-        is_selected(&args.list, member)
-            && args.tag.iter().all(|(key, value)| has(key, value))
-            && !(args.skip_failing && has(HEALTH_TAG, "failing"))
+    let is_wanted = |member: &Member| {
+        let fails = member.tags.get(HEALTH_TAG).is_some_and(|it| it == "failing");
+        is_selected(&args.list, member) && !(args.skip_failing && fails)
     };
-    let mut wanted: Vec<_> = members.iter().filter(is_wanted).cloned().collect();
+    let mut wanted: Vec<_> =
+        members.iter().filter_map(|it| selected_by(it, &args.tag)).filter(is_wanted).collect();
     if args.skip_quiet {
         let has_bad_link = |member: &Member| member.bad_link == Some(true);
         let gray = wanted.iter().filter(|it| has_bad_link(it)).count();

@@ -77,11 +77,11 @@ pub(in crate::daemon) struct Subject {
     /// Whether the service may be down on purpose, as during a drain.
     pub(in crate::daemon) may_be_down: Box<dyn Fn() -> bool + Send + Sync>,
     /// The line for a passed check.
-    pub(in crate::daemon) passing: &'static str,
+    pub(in crate::daemon) passing: String,
     /// The effect of a failed check.
-    pub(in crate::daemon) failing: &'static str,
+    pub(in crate::daemon) failing: String,
     /// The same if it has failed before, for another reason.
-    pub(in crate::daemon) still_failing: &'static str,
+    pub(in crate::daemon) still_failing: String,
 }
 
 impl Subject {
@@ -112,9 +112,9 @@ impl Checker {
             name: job.spec.name.clone(),
             is_job: true,
             may_be_down: Box::new(|| false),
-            passing: "the health check passes: this host is a candidate",
-            failing: "this host is no candidate",
-            still_failing: "this host is still no candidate",
+            passing: "the health check passes: this host is a candidate".into(),
+            failing: "this host is no candidate".into(),
+            still_failing: "this host is still no candidate".into(),
         };
         Self::spawn(subject, command, args, move |result| {
             drop(inputs.send(Input::Job(id, JobInput::Health(result))));
@@ -183,7 +183,8 @@ async fn keep_checking(
             _ => false,
         };
         if is_new_verdict || ends_start || has_new_reason {
-            let effect = if is_new_verdict || was_starting { subject.failing } else { subject.still_failing };
+            let effect =
+                if is_new_verdict || was_starting { &subject.failing } else { &subject.still_failing };
             subject.log(&result, effect, patience > 0);
             tell(result.clone().map_err(|failed| failed.why));
             reason = result.err().map(|failed| LoggedReason { failed, at: now });

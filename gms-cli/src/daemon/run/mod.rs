@@ -253,7 +253,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
     let (socket, socket_file) = socket.unzip();
-    let remarks = files.reload_at(hangup);
+    let checks = health::Checks::start(&gms, &args)?;
+    let remarks = files.reload_at(hangup, checks.reloader.clone());
     realtime::report_to(&remarks);
     let extras = http::extras(config, keys, accounts, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
@@ -268,15 +269,12 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     if job.is_none() && args.join.is_empty() && matches!(stored_seeds(&args), Ok(None)) {
         log_how_to_grow(&args, &gms).await;
     }
-    let checker = health::start(&gms, &args)?;
     let job = job.map(|job| job.holding(sockets));
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
     let ended = follow(&gms, pump.with_source(events), &printer, &mut signals, lead.as_ref()).await;
     drop(socket_file);
-    if let Some(mut checker) = checker {
-        checker.stop().await;
-    }
+    checks.stop().await;
     // Joining a thread blocks; nothing else runs here any more.
     servers.into_iter().for_each(Serving::stop);
     if let Some(trace) = trace {

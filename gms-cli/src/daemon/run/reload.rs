@@ -1,4 +1,4 @@
-//! Reloads keys, certificates and the HTTP secret at SIGHUP, and notes which changes of `gms.toml` need a restart.
+//! Reloads keys, certificates, the HTTP secret and the services at SIGHUP, and notes which changes of `gms.toml` need a restart.
 //!
 //! A signal can't return an error, so the results become [`Remarks`], which `gms status` shows.
 
@@ -10,6 +10,7 @@ use gms_http::daemon::{Remarks, Secret};
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
+use super::health::Reloader;
 use super::transport::Secrets;
 use crate::args::RunArgs;
 use crate::args::settings::{self, Settings};
@@ -23,6 +24,8 @@ pub(super) struct Files {
     http_secret: Option<(PathBuf, Secret)>,
     /// `gms.toml`, and what it said at the start.
     settings: Option<(PathBuf, Settings)>,
+    /// Whether the named services are those of that file. A flag or a variable wins over it.
+    follows_services: bool,
 }
 
 impl Files {
@@ -31,18 +34,20 @@ impl Files {
         let http_secret = args.outside.http_secret.clone().filter(|file| file.is_file()).zip(http_secret);
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
         let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
-        Self { secrets, http_secret, settings }
+        let follows_services = settings.as_ref().is_some_and(|(_, read)| read.services() == args.services());
+        Self { secrets, http_secret, settings, follows_services }
     }
 
     /// Reads them at each SIGHUP. The channel has the remarks on the last time.
-    pub(super) fn reload_at(self, mut hangup: Signal) -> watch::Sender<Remarks> {
+    pub(super) fn reload_at(self, mut hangup: Signal, services: Reloader) -> watch::Sender<Remarks> {
         let remarks = watch::Sender::new(Remarks::default());
         let files = Arc::new(self);
         let sender = remarks.clone();
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
                 let files = Arc::clone(&files);
-                match off_the_runtime(move || files.reload()).await {
+                let services = services.clone();
+                match off_the_runtime(move || files.reload(&services)).await {
                     Some(remarks) => drop(sender.send_replace(remarks)),
                     None => {
                         tracing::error!("no thread could be started to read the files; those in use stay")
@@ -53,12 +58,12 @@ impl Files {
         remarks
     }
 
-    fn reload(&self) -> Remarks {
+    fn reload(&self, services: &Reloader) -> Remarks {
         let mut refusals = Vec::new();
         let mut remarks = Remarks::default();
         match &self.secrets {
             Some(secrets) => refusals.extend(secrets.reload().err()),
-            None if self.http_secret.is_some() => {}
+            None if self.http_secret.is_some() || self.settings.is_some() => {}
             None => {
                 tracing::info!("SIGHUP: there is no key or certificate to read again; the member goes on")
             }
@@ -74,7 +79,14 @@ impl Files {
         }
         if let Some((file, started)) = &self.settings {
             match Settings::read(file) {
-                Ok(now) => remarks.notes.extend(unapplied(file, &started.differences(&now))),
+                Ok(now) => {
+                    let mut changed = started.differences(&now);
+                    if self.follows_services {
+                        changed.retain(|key| key != settings::SERVICE);
+                        refusals.extend(reload_services(file, &now, services).err());
+                    }
+                    remarks.notes.extend(unapplied(file, &changed));
+                }
                 Err(failure) => refusals.push(failure.sentence),
             }
         }
@@ -86,6 +98,17 @@ impl Files {
         }
         remarks
     }
+}
+
+fn reload_services(file: &Path, settings: &Settings, reloader: &Reloader) -> Result<(), String> {
+    let file = file.display();
+    let services = settings.services();
+    let names = Vec::from_iter(services.iter().map(|it| it.service.name())).join(", ");
+    reloader.reload(services).map_err(|why| format!("{file}: {why}; the services in use stay"))?;
+    if !names.is_empty() {
+        tracing::info!("the services in {file} were read again, and are in use: {names}");
+    }
+    Ok(())
 }
 
 fn unapplied(file: &Path, changed: &[String]) -> Option<gms_api::Warning> {

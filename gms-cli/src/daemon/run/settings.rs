@@ -120,7 +120,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
     for (key, value) in &args.member.tag {
         builder = builder.tag(key.clone(), value.clone());
     }
-    health::add_tag(builder, args)
+    health::add_services(builder, args)
 }
 
 /// Returns `--voters`, for which `--alone` stands if there is no `--join`.

@@ -1,7 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::member::Endpoint;
+use crate::member::services::{CheckResult, with_services};
+use crate::member::{Endpoint, NamedService};
 use crate::testing::{at, changed, id, view_of};
 use crate::wire::container::ReplicaField;
 
@@ -14,6 +15,27 @@ struct Site {
     ledger: Ledger,
     listed: Vec<u32>,
     millis: u64,
+    /// Whether the backends have `web` as a named service, beside others whose states keep changing.
+    is_named: bool,
+}
+
+fn pool() -> [(String, String); 1] {
+    [("service".into(), "web".into())]
+}
+
+/// Moves the short form of `backend` into a named service.
+fn as_named(backend: &Member, round: u64) -> Arc<Member> {
+    let check = match Service::of_check(backend) {
+        Service::Failing => CheckResult::Failing,
+        Service::Unchecked => CheckResult::Unchecked,
+        _ => CheckResult::Passing,
+    };
+    let drains = Service::of(backend, &[]) == Service::Draining;
+    let own = NamedService { check, drains, ..NamedService::new(backend.tag("service").unwrap()) };
+    let other = NamedService { drains: round.is_multiple_of(2), ..NamedService::new("cache") };
+    let health = if round.is_multiple_of(3) { "failing" } else { "passing" };
+    let tags = with_services(&[(HEALTH_TAG.into(), health.into())], &[other, own]).unwrap();
+    Arc::new(Member { tags, drains: backend.drains && !drains, ..backend.clone() })
 }
 
 fn backend(n: u8, letter: char) -> Arc<Member> {
@@ -46,7 +68,16 @@ fn numbers(choice: &Choice) -> Vec<u8> {
 
 impl Site {
     fn new() -> Self {
-        Self { ledger: Ledger::new(at(0), Arc::new(view_of(1))), listed: Vec::new(), millis: 60_000 }
+        Self::with_form(false)
+    }
+
+    fn with_form(is_named: bool) -> Self {
+        Self {
+            ledger: Ledger::new(at(0), Arc::new(view_of(1))),
+            listed: Vec::new(),
+            millis: 60_000,
+            is_named,
+        }
     }
 
     fn restart_member(&mut self) {
@@ -56,14 +87,16 @@ impl Site {
     fn after(&mut self, seconds: u64, letters: &str) -> Choice {
         self.millis += seconds * 1000;
         let present = (1..).zip(letters.chars()).filter(|(_, letter)| !"-x".contains(*letter));
-        let joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
+        let mut joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
+        if self.is_named {
+            joined = joined.iter().map(|it| as_named(it, self.millis / 1000)).collect();
+        }
         let view = if joined.is_empty() { view_of(1) } else { changed(&view_of(1), |it| it.joined = joined) };
         let ids = |wanted| having(letters, wanted).into_iter().map(id).collect::<Vec<_>>();
         self.ledger.observe(at(self.millis), Arc::new(view), ids("qgh"), ids("b"));
         self.ledger.gray =
             ids("gh").into_iter().map(|id| Gray { id, is_silent: ids("h").contains(&id) }).collect();
-        let tags = [("service".into(), "web".into())];
-        let choice = self.ledger.choose(at(self.millis), &tags, &self.listed, &ids("x"));
+        let choice = self.ledger.choose(at(self.millis), &pool(), &self.listed, &ids("x"));
         if !choice.is_awaited {
             self.listed = choice.members.iter().map(|it| service_key(it)).collect();
         }
@@ -80,6 +113,7 @@ impl Site {
 
 #[test]
 //= docs/protocol.md#fd-37
+//= docs/protocol.md#fd-45
 fn orders_hold_and_advice_gives_way() {
     for (what, states, lists) in [
         ("each reason", "sdqfuo", "[1]"),
@@ -100,6 +134,7 @@ fn orders_hold_and_advice_gives_way() {
         ("the last host is lost", "s q x", "[1] [1] []"),
     ] {
         assert_eq!(Site::new().play(states), lists, "{what}");
+        assert_eq!(Site::with_form(true).play(states), lists, "{what}, with named services");
     }
 }
 
@@ -118,12 +153,13 @@ fn a_restart_behind_a_cut_passes_only_news() {
     for (letters, keeps) in
         [("----", true), ("s---", true), ("s---u", true), ("s---s", false), ("d---", false)]
     {
-        let mut site = Site::new();
-        site.play("ssss");
-        site.restart_member();
-        let (listed, mut choice) = (site.listed.clone(), site.after(10, letters));
-        site.ledger.spare_follower(&id(1), &listed, false, &mut choice);
-        assert_eq!(choice.is_awaited, keeps, "{letters}");
+        for mut site in [false, true].map(Site::with_form) {
+            site.play("ssss");
+            site.restart_member();
+            let (listed, mut choice) = (site.listed.clone(), site.after(10, letters));
+            site.ledger.spare_follower(&id(1), &pool(), &listed, false, &mut choice);
+            assert_eq!(choice.is_awaited, keeps, "{letters}");
+        }
     }
 }
 
@@ -137,7 +173,7 @@ fn a_new_cluster_drops_no_unknown_member() {
         site.restart_member();
         let listed = site.listed.clone();
         let mut choice = site.after(1, letters);
-        site.ledger.spare_follower(&id(1), &listed, true, &mut choice);
+        site.ledger.spare_follower(&id(1), &pool(), &listed, true, &mut choice);
         assert_eq!(choice.is_awaited, keeps, "{letters}");
     }
 }
@@ -158,6 +194,23 @@ fn only_silent_hosts_are_lost_until_they_return() {
 }
 
 proptest! {
+    #[test]
+    fn a_named_service_gets_the_lists_of_the_short_form(
+        steps in prop::collection::vec((0..25_u64, "[sdlqghbfux-]{4}", prop::bool::weighted(0.1)), 1..12),
+    ) {
+        let mut sites = [false, true].map(Site::with_form);
+        for (seconds, letters, restarts) in steps {
+            let [short, named] = sites.each_mut().map(|site| {
+                if restarts {
+                    site.restart_member();
+                }
+                let choice = site.after(seconds, &letters);
+                (numbers(&choice), choice.warning, choice.is_awaited, choice.lost)
+            });
+            prop_assert_eq!(short, named);
+        }
+    }
+
     /// The model keeps no ledger, only the time at which each backend last served.
     #[test]
     fn the_rule_holds_in_any_history(

@@ -27,7 +27,22 @@ impl Driver {
     /// Leaves, because the application has dropped its last handle.
     pub(super) fn handle_drop(&mut self, now: Timestamp) {
         self.log.is_dropped = !self.engine.is_leaving() && self.ended.is_none();
+        self.leave(now);
+    }
+
+    pub(super) fn announce_shutdown(&mut self) {
+        self.engine.retire();
+        self.set_stopping(true);
+    }
+
+    pub(super) fn cancel_shutdown(&mut self) {
+        self.engine.cancel_shutdown();
+        self.set_stopping(false);
+    }
+
+    pub(super) fn leave(&mut self, now: Timestamp) {
         self.handle_input(now, Input::Command(Command::Leave));
+        self.set_stopping(true);
     }
 
     /// Whether the application still follows the members or the view, or asks for a role.
@@ -61,10 +76,11 @@ impl Driver {
     /// only copy of a job's result.
     //= docs/protocol.md#sc-17
     async fn flush_state(&mut self) {
-        let Some(writer) = self.state_writer.take() else { return };
+        let (done, has_drains) = tokio::sync::oneshot::channel();
+        self.store_drains(Some(done));
         let (done, flushed) = tokio::sync::oneshot::channel();
-        drop(writer.send(Write::Flush(done)));
-        if timeout(LAST_WRITES, flushed).await.is_err() {
+        drop(self.state_writer.take().map(|writer| writer.send(Write::Flush(done))));
+        if timeout(LAST_WRITES, async { (has_drains.await, flushed.await) }).await.is_err() {
             tracing::warn!(target: "gms::stored_seeds", "the state directory hangs: a run that has just ended may be repeated");
         }
     }

@@ -14,9 +14,9 @@ use tokio::sync::mpsc;
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
 use crate::event::{Event, StopReason};
-use crate::followers::serving::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
-use crate::member::{Member, MemberId, RecordFault, TAGS_MAX};
+use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
+use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX};
 use crate::message::NoteBody;
 use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
@@ -25,6 +25,7 @@ use crate::seeds::{BootstrapError, SeedChangeRefusal};
 use crate::time::Timestamp;
 
 use super::Driver;
+use super::services::refusal;
 
 impl Driver {
     pub(super) fn publish_peer_report(&self, now: Timestamp, status: &crate::event::Status) {
@@ -78,7 +79,9 @@ impl Driver {
                 reply.send(warnings);
             }
             Request::Command { member, command, reply } => {
-                reply.send(self.engine.command(now, &member, command))
+                reply.send(self.engine.command(now, &member, command));
+                // The application may have ended an operator's drain.
+                self.store_drains(None);
             }
             Request::Check { member, reply } => {
                 self.commands += 1;
@@ -88,14 +91,15 @@ impl Driver {
             }
             Request::ReplaceTags(tags, reply) => reply.send(self.replace_tags(now, tags)),
             Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
+            Request::Services(call, reply) => reply.send(self.handle_service_call(now, call)),
             Request::ChangeSeeds { change, confirmed, reply } => {
                 reply.send(self.engine.change_seeds(now, change, confirmed));
             }
             Request::StepSeeds { target, reply } => reply.send(self.engine.step_seeds(now, target)),
             Request::Recover { lost, reply } => reply.send(self.engine.recover(now, lost)),
             Request::Bootstrap(request, reply) => reply.send(self.engine.order_bootstrap(now, &request)),
-            Request::Retire => self.engine.retire(),
-            Request::CancelShutdown => self.engine.cancel_shutdown(),
+            Request::Retire => self.announce_shutdown(),
+            Request::CancelShutdown => self.cancel_shutdown(),
             Request::StepShutdown(mut shutdown, reply) => {
                 let may_leave = shutdown.may_leave(now, &mut self.engine);
                 reply.send((!may_leave).then_some(shutdown));
@@ -121,7 +125,7 @@ impl Driver {
             Request::AddWatchdog(state) => self.watchdogs.add(state),
             // Waking is enough: every iteration checks the watchdogs.
             Request::Wake => {}
-            Request::Leave => self.handle_input(now, Input::Command(Command::Leave)),
+            Request::Leave => self.leave(now),
             Request::Dropped => self.handle_drop(now),
             Request::Abort => self.ended = Some(StopReason::Aborted),
             #[cfg(test)]
@@ -133,6 +137,9 @@ impl Driver {
     }
 
     fn change_tags(&mut self, now: Timestamp, set: Tags, remove: &[String]) -> Result<Tags, CommandError> {
+        if set.iter().map(|(key, _)| key).chain(remove).any(|key| is_services_tag(key)) {
+            return Err(refusal(ServiceFault::ReservedTag));
+        }
         // Start from the setup's tags, because the view lacks uncommitted changes.
         let mut tags = self.engine.setup().tags.clone();
         tags.retain(|(key, _)| !remove.contains(key));
@@ -161,7 +168,7 @@ impl Driver {
     }
 
     fn set_tags(&mut self, now: Timestamp, tags: Tags) -> Result<Tags, CommandError> {
-        let record = Member { tags, ..Member::clone(&self.me) };
+        let record = Member { tags: self.keeping_services(&tags)?, ..Member::clone(&self.me) };
         if let Some(fault) = record.fault() {
             return Err(CommandError::Record(fault));
         }

@@ -1,0 +1,342 @@
+//! The services of a host, which its one member carries.
+//!
+//! A record has room for one service: the tags `service`, `port` and `gms.health`, and its drain. That is the
+//! *short form*. Each further service is *named* in reserved tags, which members of every release pass on:
+//!
+//! ```text
+//! gms.services = web:8080:p- redis:6379:fd worker::u-
+//! ```
+//!
+//! Each word has a name, a port, the check's result and `d` for a drain. The last two have a fixed width, so a
+//! result or a drain always fits.
+//!
+//! Followers never read those tags. They get an *entry*: the record as it would be if its member had only that
+//! service, in the short form. So one serving rule covers both forms.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::{Member, TAG_VALUE_BYTES_MAX, TAGS_MAX};
+
+/// Most named services of one member.
+pub const SERVICES_MAX: usize = 24;
+/// Longest name of a service, in bytes.
+const NAME_BYTES_MAX: usize = 32;
+
+/// The tag with the name of a service.
+pub const SERVICE_TAG: &str = "service";
+const PORT_TAG: &str = "port";
+/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
+pub const HEALTH_TAG: &str = "gms.health";
+/// Marks a `failing` that only stands for a missing first result. It is a tag of its own, because
+/// 0.1.11 reads it so.
+pub const UNCHECKED_TAG: &str = "gms.unchecked";
+/// The first tag with named services. The next ones end in `.2`, `.3` and so on.
+const NAMED_TAG: &str = "gms.services";
+
+type Tag = (String, String);
+
+/// One of the services on a member's host, for [`Builder::service`](crate::Builder::service).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NamedService {
+    pub(crate) name: String,
+    pub(crate) port: Option<u16>,
+    pub(crate) check: CheckResult,
+    pub(crate) drains: bool,
+}
+
+/// What a service's health check says. A service without a check passes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum CheckResult {
+    Passing,
+    Failing,
+    Unchecked,
+}
+
+/// Why a member can't have a service.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServiceFault {
+    /// The name is empty, too long, or has another sign.
+    #[error("a service's name has 1 to 32 ASCII letters, digits, - or _, and begins with a letter or digit")]
+    Name,
+    /// The port is 0.
+    #[error("a service's port is a number from 1 to 65535")]
+    Port,
+    /// Two services have one name. The tag `service` names one too.
+    #[error("two services have the same name, or one has that of the tag `service`: remove one")]
+    Twice,
+    /// There are more than [`SERVICES_MAX`].
+    #[error("a member has at most 24 services: leave some out")]
+    TooMany,
+    /// The member has too many tags beside its services.
+    #[error(
+        "a member has at most 16 tags, and its services take one for every three to ten: leave some tags out"
+    )]
+    NoRoom,
+    /// A tag has a key in which the services travel.
+    #[error("the tags that begin with gms.services are reserved: use another key")]
+    ReservedTag,
+    /// The member has no service of that name.
+    #[error("this member has no service of that name")]
+    Unknown,
+}
+
+impl NamedService {
+    /// Creates a service that serves as long as its member does.
+    ///
+    /// The name has 1 to 32 ASCII letters, digits, `-` or `_`, and begins with a letter or digit.
+    pub fn new(name: impl Into<String>) -> Self {
+        Self { name: name.into(), port: None, check: CheckResult::Passing, drains: false }
+    }
+
+    /// Sets the port, which followers get in the tag `port` and from [`Member::service_addr`].
+    #[must_use]
+    pub const fn port(mut self, port: u16) -> Self {
+        self.port = Some(port);
+        self
+    }
+
+    /// Keeps the service from serving until you report a pass with
+    /// [`Gms::set_service_health`](crate::Gms::set_service_health).
+    #[must_use]
+    pub const fn reports_health(mut self) -> Self {
+        self.check = CheckResult::Unchecked;
+        self
+    }
+
+    /// Returns the name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether this service was drained by itself. A drain of its member does not count.
+    pub const fn drains(&self) -> bool {
+        self.drains
+    }
+
+    /// Checks the name and the port.
+    ///
+    /// # Errors
+    ///
+    /// Says which of them is invalid.
+    pub fn check(&self) -> Result<(), ServiceFault> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        // A name is an argument of commands, so it must not look like a flag.
+        let begins_well = self.name.starts_with(|c: char| c.is_ascii_alphanumeric());
+        if !begins_well || self.name.len() > NAME_BYTES_MAX || !self.name.chars().all(is_allowed) {
+            return Err(ServiceFault::Name);
+        }
+        if self.port == Some(0) { Err(ServiceFault::Port) } else { Ok(()) }
+    }
+
+    fn word(&self) -> String {
+        let port = self.port.map_or_default(|port| port.to_string());
+        let check = match self.check {
+            CheckResult::Passing => 'p',
+            CheckResult::Failing => 'f',
+            CheckResult::Unchecked => 'u',
+        };
+        let drain = if self.drains { 'd' } else { '-' };
+        format!("{}:{port}:{check}{drain}", self.name)
+    }
+
+    /// Another host wrote the word. What this build can't read must not serve.
+    fn from_word(word: &str) -> Option<Self> {
+        let mut parts = word.split(':');
+        let name = parts.next()?.to_owned();
+        let port = match parts.next()? {
+            "" => None,
+            number => Some(number.parse().ok()?),
+        };
+        let [check, drain] = *parts.next()?.as_bytes().first_chunk()?;
+        let check = match check {
+            b'p' => CheckResult::Passing,
+            b'u' => CheckResult::Unchecked,
+            _ => CheckResult::Failing,
+        };
+        let service = Self { name, port, check, drains: drain != b'-' };
+        service.check().is_ok().then_some(service)
+    }
+
+    /// Returns the tags of this service's entry, given those of its member.
+    pub fn entry_tags(&self, tags: &[Tag]) -> Vec<Tag> {
+        let of_short_form = [SERVICE_TAG, PORT_TAG, HEALTH_TAG, UNCHECKED_TAG];
+        let of_host =
+            tags.iter().filter(|(key, _)| !is_services_tag(key) && !of_short_form.contains(&&**key));
+        let mut entry = Vec::from_iter(of_host.cloned());
+        entry.push((SERVICE_TAG.into(), self.name.clone()));
+        entry.extend(self.port.map(|port| (PORT_TAG.into(), port.to_string())));
+        let health = if self.check == CheckResult::Passing { "passing" } else { "failing" };
+        entry.push((HEALTH_TAG.into(), health.into()));
+        if self.check == CheckResult::Unchecked {
+            entry.push((UNCHECKED_TAG.into(), "true".into()));
+        }
+        entry
+    }
+
+    /// Returns this service's entry.
+    pub fn entry(&self, member: &Member) -> Member {
+        Member { tags: self.entry_tags(&member.tags), drains: member.drains || self.drains, ..member.clone() }
+    }
+}
+
+/// Whether named services travel in the tag with this key.
+pub fn is_services_tag(key: &str) -> bool {
+    key.strip_prefix(NAMED_TAG).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+fn words(tags: &[Tag]) -> impl Iterator<Item = &str> {
+    tags.iter().filter(|(key, _)| is_services_tag(key)).flat_map(|(_, value)| value.split(' '))
+}
+
+/// Returns the named services in a member's tags.
+pub fn named_services(tags: &[Tag]) -> Vec<NamedService> {
+    words(tags).filter_map(NamedService::from_word).collect()
+}
+
+/// Returns one of them.
+pub fn named_service(tags: &[Tag], name: &str) -> Option<NamedService> {
+    let has_name = |word: &&str| word.split(':').next() == Some(name);
+    words(tags).filter(has_name).find_map(NamedService::from_word)
+}
+
+/// Returns the name of the service that a pool's tags ask for.
+pub fn service_in(pool: &[Tag]) -> Option<&str> {
+    pool.iter().rfind(|(key, _)| key == SERVICE_TAG).map(|(_, name)| name.as_str())
+}
+
+/// Returns the entry of `member` in the pool with these tags, if it is in that pool.
+//= docs/protocol.md#fd-45
+pub fn entry_in(member: &Arc<Member>, pool: &[Tag]) -> Option<Arc<Member>> {
+    if let Some(service) = service_in(pool).and_then(|name| named_service(&member.tags, name)) {
+        return Some(service.entry(member)).filter(|entry| entry.has_tags(pool)).map(Arc::new);
+    }
+    if !member.has_tags(pool) {
+        return None;
+    }
+    let mut entry = Arc::clone(member);
+    // With these tags, each change of a named service would wake this pool's followers.
+    if words(&member.tags).next().is_some() {
+        Arc::make_mut(&mut entry).tags.retain(|(key, _)| !is_services_tag(key));
+    }
+    Some(entry)
+}
+
+/// Returns `tags` with `services` in place of the named services that they have.
+//= docs/protocol.md#fd-45
+pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<Vec<Tag>, ServiceFault> {
+    if services.len() > SERVICES_MAX {
+        return Err(ServiceFault::TooMany);
+    }
+    let mut values: Vec<String> = Vec::new();
+    for (index, service) in services.iter().enumerate() {
+        service.check()?;
+        let is_repeated = services[..index].iter().any(|earlier| earlier.name == service.name);
+        if is_repeated || service_in(tags) == Some(service.name()) {
+            return Err(ServiceFault::Twice);
+        }
+        let word = service.word();
+        match values.last_mut().filter(|value| value.len() + 1 + word.len() <= TAG_VALUE_BYTES_MAX) {
+            Some(value) => value.extend([" ", &word]),
+            None => values.push(word),
+        }
+    }
+    let mut all = Vec::from_iter(tags.iter().filter(|(key, _)| !is_services_tag(key)).cloned());
+    if !values.is_empty() && all.len() + values.len() > TAGS_MAX {
+        return Err(ServiceFault::NoRoom);
+    }
+    let keys = std::iter::once(NAMED_TAG.to_owned()).chain((2..).map(|n| format!("{NAMED_TAG}.{n}")));
+    all.extend(keys.zip(values));
+    Ok(all)
+}
+
+impl Member {
+    /// Returns the address of the service: this member's IP address, with the port in its tag `port`.
+    ///
+    /// In a [serving list](crate::Gms::watch_serving), that is the port of the service that you asked for.
+    pub fn service_addr(&self) -> Option<SocketAddr> {
+        let port = self.tag(PORT_TAG)?.parse().ok().filter(|port| *port != 0)?;
+        Some(SocketAddr::new(self.endpoint.addr.ip(), port))
+    }
+
+    pub(crate) fn has_tags(&self, tags: &[Tag]) -> bool {
+        tags.iter().all(|(key, value)| self.tag(key) == Some(value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::{Endpoint, MemberId};
+
+    fn tags(text: &str) -> Vec<Tag> {
+        let pairs = text.split(',').filter_map(|tag| tag.split_once('='));
+        pairs.map(|(key, value)| (key.into(), value.into())).collect()
+    }
+
+    fn member(tags: Vec<Tag>) -> Arc<Member> {
+        let endpoint = Endpoint::single("[fd00::1]:7790".parse().unwrap());
+        Arc::new(Member { tags, ..Member::new(MemberId::from_bytes([1; 16]), "h1", endpoint) })
+    }
+
+    #[test]
+    //= docs/protocol.md#fd-45
+    fn an_entry_is_the_short_form_of_its_service() {
+        let own = "zone=a,service=db,port=5432,gms.health=failing";
+        let web = NamedService::new("web").port(8080);
+        let worker = NamedService { drains: true, ..NamedService::new("worker").reports_health() };
+        let host = member(with_services(&tags(own), &[web, worker]).unwrap());
+        assert_eq!(host.tag(NAMED_TAG), Some("web:8080:p- worker::ud"));
+
+        let web = entry_in(&host, &tags("service=web,zone=a")).unwrap();
+        assert_eq!(web.tags, tags("zone=a,service=web,port=8080,gms.health=passing"));
+        assert_eq!(web.service_addr(), "[fd00::1]:8080".parse().ok());
+        assert!(!web.drains);
+        let worker = entry_in(&host, &tags("service=worker")).unwrap();
+        assert_eq!(worker.tags, tags("zone=a,service=worker,gms.health=failing,gms.unchecked=true"));
+        assert!(worker.drains);
+        for pool in ["service=db", "zone=a", ""] {
+            assert_eq!(entry_in(&host, &tags(pool)).unwrap().tags, tags(own), "{pool}");
+        }
+        for pool in ["service=we", "service=web,port=5432", "service=db,service=web"] {
+            assert_eq!(entry_in(&host, &tags(pool)), None, "{pool}");
+        }
+    }
+
+    #[test]
+    fn the_most_services_fit_beside_eight_tags() {
+        let longest = |n| NamedService::new(format!("{n:032}")).port(65535);
+        let services = Vec::from_iter((0..=SERVICES_MAX).map(longest));
+        let own = |count| Vec::from_iter((0..count).map(|n: u8| (n.to_string(), String::new())));
+        let all = with_services(&own(8), &services[1..]).unwrap();
+        assert_eq!(named_services(&all), services[1..]);
+        assert_eq!(member(all).fault(), None);
+        assert_eq!(with_services(&own(9), &services[1..]), Err(ServiceFault::NoRoom));
+        assert_eq!(with_services(&[], &services), Err(ServiceFault::TooMany));
+    }
+
+    #[test]
+    fn bad_services_are_refused() {
+        for name in ["", "a b", "a:b", "a,b", "-a", "wéb", &"x".repeat(33)] {
+            assert_eq!(with_services(&[], &[NamedService::new(name)]), Err(ServiceFault::Name), "{name}");
+        }
+        let web = || NamedService::new("web");
+        assert_eq!(with_services(&[], &[web().port(0)]), Err(ServiceFault::Port));
+        assert_eq!(with_services(&[], &[web(), web()]), Err(ServiceFault::Twice));
+        assert_eq!(with_services(&tags("service=web"), &[web()]), Err(ServiceFault::Twice));
+    }
+
+    #[test]
+    fn what_a_peer_has_garbled_does_not_serve() {
+        let read =
+            named_services(&tags("gms.services=a:1:x- b:1:p? c:1:p $(d):1:p- e:0:p- f:99999:p- g:1:p-:new"));
+        let states = Vec::from_iter(read.iter().map(|it| (it.name(), it.check, it.drains)));
+        let expected = [
+            ("a", CheckResult::Failing, false),
+            ("b", CheckResult::Passing, true),
+            ("g", CheckResult::Passing, false),
+        ];
+        assert_eq!(states, expected);
+    }
+}

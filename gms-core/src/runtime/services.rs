@@ -1,0 +1,62 @@
+//! Lets an application change its member's named services, and an operator drain them.
+//!
+//! The driver makes each change (`driver/services.rs`), so that concurrent ones don't undo each other.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use crate::io::CommandError;
+use crate::member::NamedService;
+use crate::runtime::alarm;
+use crate::runtime::handle::Gms;
+use crate::runtime::request::{Request, ServiceCall};
+
+/// How long a drain waits for the disk. The drain itself does not wait, but only its confirmation.
+const STORE_TAKES_MAX: Duration = Duration::from_secs(1);
+
+impl Gms {
+    /// Replaces this member's [named services](crate::Builder::service). They appear in a later view.
+    ///
+    /// A service that stays keeps its drain. If its port stays too, it keeps the health that you have reported.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a service is invalid or does not fit, or if this member is leaving or has stopped. The old
+    /// services then stay.
+    pub async fn set_services(&self, services: Vec<NamedService>) -> Result<(), CommandError> {
+        self.call_services(ServiceCall::Declare(services)).await
+    }
+
+    /// Tells the cluster whether one [named service](crate::Builder::service) works. That affects no other service.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this member has no such service, is leaving or has stopped.
+    pub async fn set_service_health(
+        &self,
+        name: impl Into<String>,
+        passes: bool,
+    ) -> Result<(), CommandError> {
+        self.call_services(ServiceCall::Report { name: name.into(), passes }).await
+    }
+
+    pub(crate) async fn order_drain(
+        &self,
+        service: Option<String>,
+        drains: bool,
+    ) -> Result<(), CommandError> {
+        let (stored, is_stored) = oneshot::channel();
+        self.call_services(ServiceCall::Drain { service, drains, stored }).await?;
+        // The operator's next step may be what kills this member.
+        tokio::select! {
+            _ = is_stored => {}
+            () = alarm::sleep(STORE_TAKES_MAX) => {}
+        }
+        Ok(())
+    }
+
+    async fn call_services(&self, call: ServiceCall) -> Result<(), CommandError> {
+        self.parts().1.request(|reply| Request::Services(call, reply)).await?
+    }
+}
