@@ -30,6 +30,7 @@ mod jobs;
 mod journal;
 mod keys;
 mod lead;
+mod named_services;
 mod operate;
 mod outages;
 mod outside;

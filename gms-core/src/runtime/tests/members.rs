@@ -13,8 +13,8 @@ use super::*;
 use crate::event::{ExclusionCause, ViewChange};
 use crate::followers::list::MemberList;
 use crate::followers::serving::Service;
-use crate::member::RecordFault;
 use crate::member::services::HEALTH_TAG;
+use crate::member::{NamedService, RecordFault, ServiceFault};
 use crate::runtime::streams::events::EventSink;
 use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
 use crate::transport::Transport;
@@ -423,4 +423,35 @@ async fn an_embedded_service_serves_once_it_passes() {
     assert_eq!(reach(0, "").await, 0);
     web.leave().await;
     while timeout(LONG, lists.next()).await.unwrap().is_some() {}
+}
+
+#[gms_lab::test]
+async fn an_embedded_member_reports_each_named_service() {
+    let web = NamedService::new("web").port(8080).reports_health();
+    let builder = builder(0).service(web.clone()).service(NamedService::new("cache").port(6379));
+    let gms = start(&MemoryNetwork::new(), 0, builder).await.gms;
+    let ports = async |service: &str, wanted: &[u16]| {
+        let mut lists = gms.watch_serving(&[("service", service)]);
+        let port = |member: &Arc<crate::Member>| member.service_addr().unwrap().port();
+        while !timeout(LONG, lists.next())
+            .await
+            .unwrap()
+            .unwrap()
+            .members
+            .iter()
+            .map(port)
+            .eq(wanted.to_vec())
+        {}
+    };
+    ports("cache", &[6379]).await;
+    assert_eq!(gms.watch_serving(&[("service", "web")]).current().members.len(), 0);
+    gms.set_service_health("web", true).await.unwrap();
+    // Neither new tags nor the same declaration undo a report.
+    gms.set_tags(vec![("zone".into(), "a".into())]).await.unwrap();
+    gms.set_services(vec![web, NamedService::new("api").port(9000)]).await.unwrap();
+    ports("api", &[9000]).await;
+    ports("web", &[8080]).await;
+    assert_eq!(gms.watch_serving(&[("service", "cache")]).current().members.len(), 0);
+    let unknown = CommandError::Record(RecordFault::Service(ServiceFault::Unknown));
+    assert_eq!(gms.set_service_health("cache", true).await, Err(unknown));
 }

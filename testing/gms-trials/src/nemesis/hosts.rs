@@ -39,6 +39,8 @@ pub(super) struct Hosts {
     pub(super) proxies: [Option<Proxy>; HOSTS],
     pub(super) cluster: Cluster,
     pub(super) lives: [Option<Life>; HOSTS],
+    /// Which members got `gms drain`, and no `gms undrain` since. A kill does not end their drain.
+    pub(super) may_drain: [bool; HOSTS],
     pub(super) secrets: Secrets,
     /// How many seeds (voters) the cluster had when it was last whole.
     pub(super) seeds: usize,
@@ -104,6 +106,7 @@ impl Hosts {
             proxies: Default::default(),
             cluster,
             lives: Default::default(),
+            may_drain: [false; HOSTS],
             seeds: SEEDS,
             replicas,
             faults: Vec::new(),
@@ -169,6 +172,7 @@ impl Hosts {
         if self.lives[place].as_ref().and_then(|life| life.undrain_at).is_some_and(|at| at <= now()) {
             let again = self.ask(place, &["undrain"]).is_err().then(|| now() + nanos(self.t / 2));
             self.lives[place].iter_mut().for_each(|life| life.undrain_at = again);
+            self.may_drain[place] = again.is_some();
         }
     }
 
@@ -205,6 +209,7 @@ impl Hosts {
         }
         self.cluster.launch(place, &launch)?;
         let pid = self.cluster.member(place).map_or(0, |member| member.pid);
+        let is_meant_to_drain = self.faults.iter().any(|(_, fault)| *fault == Fault::Drain(place));
         self.lives[place] = Some(Life {
             pid,
             trace: self.cluster.folder.path().join(&trace),
@@ -212,7 +217,7 @@ impl Hosts {
             has_joined: false,
             is_ending: false,
             program_kills: 0,
-            undrain_at: None,
+            undrain_at: (self.may_drain[place] && !is_meant_to_drain).then_some(0),
         });
         self.journal.note(&format!("  start {}: clock {offset:+.3} s{program}, {trace}", name(place)));
         Ok(())

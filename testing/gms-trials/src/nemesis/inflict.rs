@@ -52,7 +52,10 @@ impl Hosts {
             Fault::Remove(place) => {
                 answer = self.ask(self.operator(place + 1), &["remove", &name(place), "--reason=a test"])
             }
-            Fault::Drain(place) => answer = self.ask(place, &["drain"]),
+            Fault::Drain(place) => {
+                self.may_drain[place] = true;
+                answer = self.ask(place, &["drain"]);
+            }
             Fault::Move(to) => answer = self.move_job(to, record),
             Fault::KillProxy(place) => self.proxies[place] = None,
             Fault::RotateKeys => {
