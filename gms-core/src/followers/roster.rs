@@ -215,7 +215,10 @@ impl Roster {
         let Some(old) = self.view.replace(Arc::clone(&facts.view)) else { return true };
         let is_new = !Arc::ptr_eq(&old, &facts.view);
         let has_rejoined = is_new && !old.contains(&facts.me.id);
-        if facts.isolated || has_rejoined {
+        // A cut that is too short to end this lease may still cost a peer its place, such as a joiner without a view.
+        //= docs/protocol.md#fd-41
+        let has_missed_voters = !facts.is_members_only && facts.now < self.distrust.lists_until;
+        if facts.isolated || has_rejoined || has_missed_voters {
             self.heals_until = facts.now + facts.timing().removal_silence();
         }
         if has_rejoined && !facts.is_members_only {

@@ -87,6 +87,7 @@ fn rare_moments_of_outages_stay_fixed() {
         "mixed-305000027",
         "replicas-507000012",
         "mixed-609000078",
+        "mixed-138500968",
     ];
     let days = names.map(|name| (name.to_owned(), load(format!("regressions/days/{name}.toml")).0));
     in_parallel(&days, assert_holds);
