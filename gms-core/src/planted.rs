@@ -193,6 +193,8 @@ faults! {
     ClientsDieWithMember,
     /// cl-6: a release ends whichever turn the client has.
     ReleaseIgnoresToken,
+    /// cl-11: a worker renews its turn although none of its other calls reaches the member.
+    StuckOwnersStay,
     /// cl-10: the public token is enough to report that a turn has stopped.
     AnySecretReleases,
     /// ro-16: a client's report that it has stopped also counts for later turns.

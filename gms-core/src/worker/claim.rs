@@ -8,6 +8,9 @@
 //! Responses can arrive late or out of order, so a turn that has expired or was released never
 //! resumes.
 //!
+//! Renewals may pass over an old connection while no new one opens. The job could then keep its turn for
+//! ever without working, so it drops a claim whose other calls keep failing.
+//!
 //! The claim also carries health reports and job updates ("entries"). It stays open between turns,
 //! so that the cluster also sees a host that is unfit to run the job. Throughout, `t` is the member
 //! timeout, and a *watch* is a long poll for the claim's status.
@@ -54,6 +57,10 @@ pub(super) struct OpenClaim {
     /// Whether a job update, report or release is in flight. They go one at a time, to keep their
     /// order.
     is_busy: bool,
+    /// Since when those calls have failed without a break.
+    failures: Option<Failures>,
+    /// The error of the call that has just made those failures last for `t`.
+    pub(super) stuck: Option<Obstacle>,
     /// Whether the report that the service has finished is in flight. A close could overtake it.
     pub(super) is_finishing: bool,
     /// How often that report has been sent.
@@ -62,6 +69,12 @@ pub(super) struct OpenClaim {
     renewal: (Option<Token>, Timestamp),
     is_watching: bool,
     may_watch: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Failures {
+    first_sent: Timestamp,
+    last_failed: Timestamp,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -102,6 +115,8 @@ impl OpenClaim {
             reported,
             report_at: Timestamp::ZERO,
             is_busy: false,
+            failures: None,
+            stuck: None,
             is_finishing: false,
             finish_tries: 0,
             renewal: (None, sent.at + status.member_timeout / 4),
@@ -226,7 +241,7 @@ impl OpenClaim {
         cx.call(self.member, self.member_timeout() / 2, Call::Report(self.id, Report::finished()));
     }
 
-    fn lose(&mut self, why: Obstacle) {
+    pub(super) fn lose(&mut self, why: Obstacle) {
         self.lost.get_or_insert(why);
     }
 
@@ -251,6 +266,9 @@ impl OpenClaim {
         response: Result<Answer, Obstacle>,
     ) {
         let t = self.member_timeout();
+        if matches!(sent.call, Call::Report(..) | Call::Propose(..)) {
+            self.count_failure(cx.now, sent.at, response.as_ref().err());
+        }
         match (sent.call, response) {
             (Call::Renew(_, named), Ok(Answer::Status(status))) => {
                 self.handle_status(cx, sent.at, Ok(status));
@@ -293,6 +311,21 @@ impl OpenClaim {
             }
             (Call::Release(..), Err(error)) => self.lose(error),
             (call, response) => unreachable!("{response:?} is no answer to {call:?}"),
+        }
+    }
+
+    /// Notes whether a job update or a report has reached the member.
+    //= docs/protocol.md#cl-11
+    fn count_failure(&mut self, now: Timestamp, sent: Timestamp, error: Option<&Obstacle>) {
+        let (t, earlier) = (self.member_timeout(), self.failures.take());
+        let Some(error) = error.filter(|error| error.reason == Reason::Unavailable) else { return };
+        // A failed call is repeated at once. After a longer pause, the job had nothing to send.
+        let earlier = earlier.filter(|it| sent.since(it.last_failed) < t);
+        let first_sent = earlier.map_or(sent, |it| it.first_sent);
+        self.failures = Some(Failures { first_sent, last_failed: now });
+        planted!(StuckOwnersStay => return);
+        if now.since(first_sent) >= t {
+            self.stuck = Some(error.clone());
         }
     }
 

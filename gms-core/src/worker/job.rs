@@ -186,6 +186,13 @@ impl WorkerJob {
     /// should be released.
     fn work(&mut self, cx: &mut Context) -> Option<AfterTurn> {
         let claim = self.candidate.claim.as_mut()?;
+        // A program that runs needs only the renewals, so it goes on.
+        //= docs/protocol.md#cl-11
+        if let Some(error) = claim.stuck.take()
+            && !self.program.is_running()
+        {
+            claim.lose(error);
+        }
         claim.refresh(cx);
         let (lease, claim) = (claim.lease?, &*claim);
         if !std::mem::replace(&mut self.has_turn, true) {

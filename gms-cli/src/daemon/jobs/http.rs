@@ -26,7 +26,7 @@ use super::job::Job;
 use crate::args::{At, Secret};
 use crate::daemon::guard::Watches;
 use crate::exit::Failure;
-use crate::{files, remote};
+use crate::{files, package, remote};
 use answers::{obstacle, released, shows_drain, status};
 
 /// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
@@ -55,6 +55,8 @@ struct State {
     client: Client,
     /// Whether `client` uses a Unix socket.
     is_local: bool,
+    /// The client for the address that the user gave, while the package's socket stands in for it.
+    given: Option<Client>,
     /// When the member last answered any call.
     answered_at: Timestamp,
     /// Whether the log has told the member's present drain.
@@ -114,6 +116,7 @@ impl Remote {
             state: Mutex::new(State {
                 client,
                 is_local: address.starts_with("unix:"),
+                given: None,
                 answered_at: Timestamp::ZERO,
                 drains: false,
                 claims: BTreeMap::new(),
@@ -288,8 +291,9 @@ impl Remote {
     async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
         // Don't long-poll yet: the safe wait depends on the timing in the first answer.
         request.wait_ms = Some(0);
-        if !self.is_local()
-            && let Some(socket) = remote::LocalSocket::new(patience, &self.secret)
+        if self.is_local() {
+            self.leave_lost_socket(patience).await;
+        } else if let Some(socket) = remote::LocalSocket::new(patience, &self.secret)
             && socket.has_member_of(&self.client(patience)).await
         {
             self.switch_to(socket.client);
@@ -346,8 +350,23 @@ impl Remote {
 
     fn switch_to(&self, socket: Client) {
         let mut state = self.state();
-        state.client = socket;
+        let given = std::mem::replace(&mut state.client, socket);
+        state.given.get_or_insert(given);
         state.is_local = true;
+    }
+
+    /// Goes back to the address that the user gave, if the package's socket is gone but its member is not.
+    //= docs/protocol.md#cl-11
+    async fn leave_lost_socket(&self, patience: Duration) {
+        let is_gone = || !package::has(package::SOCKET);
+        let Some(given) = self.state().given.clone().filter(|_| is_gone()) else { return };
+        let answers = gms_api::internal::peek_view(&given.clone().with_timeout(patience)).await.is_ok();
+        // Look again, because a member that restarts brings its socket back.
+        if answers && is_gone() {
+            let mut state = self.state();
+            state.client = given;
+            state.is_local = false;
+        }
     }
 
     fn is_local(&self) -> bool {
