@@ -534,7 +534,8 @@ pub enum OrderError {
     /// This member's previous command for the job is still pending.
     #[error("an earlier request for this job is still on its way: try again in a moment")]
     Busy,
-    /// The cluster has not committed or stored the command in time. It may still do so.
+    /// The cluster has not committed or stored the command in time. It may still do so, but not after
+    /// a later command for this job.
     #[error(
         "the cluster has not confirmed the request, and may still carry it out: see `gms status` and `gms jobs`"
     )]
@@ -545,6 +546,11 @@ pub enum OrderError {
     /// The cluster keeps only a member list.
     #[error("{}", ClaimError::MembersOnly)]
     MembersOnly,
+    /// Another command reached the job while this one was on its way, so this one does not hold.
+    #[error(
+        "another request for this job has overtaken this one: see `gms jobs`, and repeat it if you still want it"
+    )]
+    Overtaken,
 }
 
 /// An error returned by [`Gms::move_role`](crate::Gms::move_role).

@@ -229,6 +229,10 @@ faults! {
     ChangesDropDueSlots,
     /// sc-15: resuming a paused job drops a run that was due before the pause, without counting it.
     PausesDropDueSlots,
+    /// sc-18, ro-8: a delayed command takes effect after a later one.
+    LateOrdersLand,
+    /// sc-19: the old and the new version of an unnamed line both run each time.
+    EditsRunTwice,
     /// sc-8: a gap in a job's history lasts until the wait for missing seeds is over.
     GapsLastUntilRestore,
     /// sc-11: a gap in a job's history queues no notification.

@@ -4,13 +4,14 @@
 //! A command succeeds once a view includes it. With durable schedules, a majority of the voters
 //! must also have synced it. Otherwise a power cut could undo a pause that was already confirmed.
 //! If the deadline passes or the member loses its view, the result is `Unconfirmed`: the command
-//! may still take effect.
+//! may still take effect, but only until another one has reached the job.
 
 use std::collections::VecDeque;
 
 use crate::io::OrderError;
+use crate::model::token::Token;
 use crate::node::Node;
-use crate::roles::Progress;
+use crate::roles::{Order, Progress, RoleMark};
 use crate::time::Timestamp;
 
 /// Identifies a job command within one process.
@@ -25,22 +26,30 @@ pub(super) struct JobCommands {
 }
 
 #[derive(Debug)]
+pub(super) struct JobCommand {
+    /// The job's name.
+    pub(super) role: String,
+    pub(super) order: Order,
+    /// The token of this member's view when the operator gave it.
+    pub(super) given_in: Token,
+    /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
+    pub(super) rewinds: bool,
+}
+
+#[derive(Debug)]
 struct PendingCommand {
     id: OrderId,
-    /// The job's name.
-    role: String,
-    /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
-    rewinds: bool,
+    command: JobCommand,
     deadline: Timestamp,
     /// The job's progress in the first view that included the command.
     committed: Option<Progress>,
 }
 
 impl JobCommands {
-    pub(super) fn add(&mut self, role: &str, rewinds: bool, deadline: Timestamp) -> OrderId {
+    pub(super) fn add(&mut self, command: JobCommand, deadline: Timestamp) -> OrderId {
         self.count += 1;
         let id = OrderId(self.count);
-        self.pending.push(PendingCommand { id, role: role.to_owned(), rewinds, deadline, committed: None });
+        self.pending.push(PendingCommand { id, command, deadline, committed: None });
         id
     }
 
@@ -67,16 +76,20 @@ impl PendingCommand {
     /// Returns the command's result, or `None` while it is not yet committed and safe.
     fn result(&mut self, node: &Node) -> Option<Result<Progress, OrderError>> {
         let Some(view) = node.view() else { return Some(Err(OrderError::Unconfirmed)) };
+        let JobCommand { ref role, order, given_in, rewinds } = self.command;
         // `has_order` holds while this member's command still waits for a view.
-        if self.committed.is_none() && node.turns().has_order(&self.role) {
+        if self.committed.is_none() && node.turns().has_order(role) {
             return None;
         }
-        let Some(progress) = view.job_state(&self.role).and_then(|mark| mark.progress) else {
+        let Some(mark @ &RoleMark { progress: Some(progress), .. }) = view.job_state(role) else {
             return Some(Err(OrderError::Unconfirmed));
         };
+        if self.committed.is_none() && mark.has_refused(order, given_in) {
+            return Some(Err(OrderError::Overtaken));
+        }
         let committed = *self.committed.get_or_insert(progress);
         // The rewind has failed if the schedule still lies in the future.
-        if self.rewinds && node.is_ahead(&committed) {
+        if rewinds && node.is_ahead(&committed) {
             return Some(Err(OrderError::Ahead));
         }
         planted!(OrdersDontWaitForDisks => return Some(Ok(committed)));

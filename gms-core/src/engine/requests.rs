@@ -22,7 +22,7 @@ use crate::seeds::{SeedChange, SeedName};
 use crate::time::Timestamp;
 
 use super::Engine;
-use super::job_commands::OrderId;
+use super::job_commands::{JobCommand, OrderId};
 
 /// A client's request about an open claim.
 #[derive(Clone, Debug)]
@@ -155,7 +155,8 @@ impl Engine {
             let is_unknown = view.candidacies(&role).is_empty();
             return Err(if is_unknown { ForgetError::Unknown(role) } else { ForgetError::Wanted(role) });
         }
-        self.node.turns_mut().forget(&role);
+        let given_in = view.token();
+        self.node.turns_mut().forget(&role, given_in);
         Ok(self.node.member_timeout())
     }
 
@@ -178,10 +179,12 @@ impl Engine {
         }
         // Resuming a job that is not paused moves such a schedule back to the present.
         let rewinds = order == Order::Resume && progress.paused_ms.is_none();
-        if !self.node.turns_mut().order(role, order) {
+        let given_in = view.token();
+        if !self.node.turns_mut().order(role, order, given_in) {
             return Err(OrderError::Busy);
         }
-        Ok(self.job_commands.add(role, rewinds, now + self.node.member_timeout()))
+        let command = JobCommand { role: role.to_owned(), order, given_in, rewinds };
+        Ok(self.job_commands.add(command, now + self.node.member_timeout()))
     }
 
     /// Returns the next result of a job command, as of the last [`Engine::advance`].

@@ -116,6 +116,12 @@ impl OpenRequests {
         }
     }
 
+    /// Forgets the moves of the roles that have got another target since the view `old`.
+    pub(crate) fn drop_overtaken_moves(&mut self, facts: &Facts, old: &View) {
+        let is_overtaken = |request: &ChangeRequest| matches!(request, ChangeRequest::MoveRole(wanted) if wanted.is_overtaken(old, &facts.view));
+        self.0.retain(|(_, request)| !is_overtaken(request));
+    }
+
     /// Who wants to leave, in the order of asking.
     pub(crate) fn leavers(&self) -> impl Iterator<Item = MemberId> {
         self.find(|request| if let ChangeRequest::Leave(member) = request { Some(*member) } else { None })
@@ -271,6 +277,10 @@ impl OwnRequests {
     /// When to repeat.
     pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
         self.retry_at
+    }
+
+    pub(crate) fn drop_overtaken_moves(&mut self, facts: &Facts, old: &View) {
+        self.open.drop_overtaken_moves(facts, old);
     }
 
     /// Drops the requests that the new view fulfils, and schedules the others to be sent again.

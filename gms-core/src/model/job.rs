@@ -12,6 +12,7 @@
 //! programs. It stays as it was released, so later fields are marked `serde(skip)`.
 
 mod merge;
+mod orders;
 mod steps;
 mod stop;
 
@@ -20,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use crate::model::token::Token;
 
 use super::crontab::{Hold, Hosts, Listing, Origin};
+
+pub(crate) use orders::OrderStamps;
 
 /// A job's state in the view: its last owner, its schedule and its runs. Locks and shards have
 /// none.
@@ -61,6 +64,9 @@ pub struct RoleMark {
     /// Whether the pending handover serves to balance the load, and was not an operator's request.
     #[serde(skip)]
     pub(crate) is_spreading: bool,
+    /// When operators' commands last reached a scheduled job.
+    #[serde(skip)]
+    pub(crate) orders: OrderStamps,
 }
 
 impl RoleMark {
@@ -131,11 +137,15 @@ pub(crate) struct JobUpdate {
     /// Whether the member withdrew because its last client was lost.
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
+    /// The member's view when an operator asked to forget the job. Release 0.1.11 sends none.
+    pub(crate) forget_given_in: Option<Token>,
     /// An operator accepts that the job has one host, or this member's service has finished.
     pub(crate) forgets_standbys: bool,
     /// An operator's command, with a sequence number that distinguishes it from the member's
     /// previous one.
     pub(crate) order: Option<(u32, Order)>,
+    /// The member's view when an operator gave that command. Release 0.1.11 sends none.
+    pub(crate) order_given_in: Option<Token>,
 }
 
 /// An operator's command for a scheduled job, for [`Gms::control_job`](crate::Gms::control_job).

@@ -174,6 +174,11 @@ pub enum MoveRefusal {
     /// The member asks for the role, but is unfit or has another schedule.
     #[error("{0} is unfit for the role or has another schedule: see `gms roles`, or choose another member")]
     NotEligible(String),
+    /// No view has shown the handover within the member timeout. One still may, but not after a later move.
+    #[error(
+        "the cluster has not confirmed the move, and may still carry it out: see `gms status` and `gms roles`"
+    )]
+    Unconfirmed,
     /// The cluster keeps only a member list.
     #[error("{}", ClaimError::MembersOnly)]
     MembersOnly,

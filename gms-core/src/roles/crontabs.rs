@@ -13,6 +13,8 @@
 //! Each job is a *role*, a name that one host owns at a time. One more role stands for the whole
 //! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
+mod edits;
+
 use std::collections::BTreeSet;
 
 use crate::facts::Facts;
@@ -25,6 +27,8 @@ use crate::view::decoded::{JobChange, RequestTable};
 use crate::view::{Change, Having, View};
 
 use super::keys::key_hash;
+
+pub(super) use edits::{Edits, Yield};
 
 /// Member timeouts for which a host that is away still counts.
 const GRACE: u32 = 120;

@@ -12,6 +12,7 @@
 //! that request it. A *slot* is the scheduled time of one run. A `Token` numbers a view, and also
 //! identifies the turns that start in it.
 
+mod commands;
 mod standbys;
 
 use std::collections::BTreeMap;
@@ -19,8 +20,8 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::crontab::{CRONTAB_PREFIX, Hold};
-use crate::model::job::{Cause, Class, JobUpdate, Order, Progress, RoleMark};
+use crate::model::crontab::CRONTAB_PREFIX;
+use crate::model::job::{Cause, Class, JobUpdate, Progress, RoleMark};
 use crate::model::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
@@ -29,7 +30,7 @@ use crate::view::decoded::{JobChange, RequestTable, SCHEDULES_MAX};
 use crate::view::table::{Move, Owner, RoleChange};
 use crate::view::{Change, View};
 
-use super::crontabs;
+use super::crontabs::{self, Edits, Yield};
 use super::ranking::Ranking;
 use super::restore::Restorer;
 
@@ -112,17 +113,21 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[(&st
     }
     let joiners = change.joined.iter().map(|m| &**m);
     let hosts = records.iter().copied().chain(joiners).filter(|m| !m.roles.is_empty()).collect();
-    let next = NextJobs { facts, change, records, hosts, requests, moves };
+    let edits = Edits::new(view);
+    let mut next = NextJobs { facts, change, records, hosts, requests, moves, edits };
     for role in next.new_standbys() {
         all.entry(role).or_default().gains_standby = true;
     }
-    let changes = all.iter().filter(|(role, _)| is_name(role)).filter_map(|(role, inputs)| {
+    let mut changes = Vec::new();
+    for (role, inputs) in all.iter().filter(|(role, _)| is_name(role)) {
         let state = next.state(role, inputs);
         let old = view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
-        let differs = old != state.as_ref().map(|(class, mark)| (*class, Some(mark)));
-        differs.then(|| JobChange { role: (*role).to_owned(), state })
-    });
-    within_limits(view, crontabs::follow(facts, change, next_token(view), changes.collect()))
+        if old != state.as_ref().map(|(class, mark)| (*class, Some(mark))) {
+            next.edits.note(role, state.as_ref().and_then(|(_, mark)| mark.progress));
+            changes.push(JobChange { role: (*role).to_owned(), state });
+        }
+    }
+    within_limits(view, crontabs::follow(facts, change, next_token(view), changes))
 }
 
 /// Returns when the first proposed run comes due, at most one member timeout from now.
@@ -147,6 +152,7 @@ struct NextJobs<'a> {
     hosts: Vec<&'a Member>,
     requests: &'a RequestTable,
     moves: &'a [Move],
+    edits: Edits<'a>,
 }
 
 impl NextJobs<'_> {
@@ -191,9 +197,7 @@ impl NextJobs<'_> {
         self.follow_standbys(role, &mut mark, inputs, is_wanted);
         let class = match mark.schedule {
             // A hidden job keeps its hold, because a host with a stale crontab may return.
-            _ if !is_wanted && !mark.is_hidden() && inputs.updates.values().any(|it| it.forget) => {
-                return None;
-            }
+            _ if !is_wanted && !mark.is_hidden() && self.forgets(&mark, inputs) => return None,
             Some(_) => Class::Schedule,
             None if is_wanted => Class::Job,
             None if is_orphaned || inputs.quitters.is_empty() => Class::Orphan,
@@ -214,33 +218,6 @@ impl NextJobs<'_> {
         }
         let entries = inputs.updates.values().filter_map(|update| update.entry);
         old.with_late_result(entries, self.token(), clock_ms(self.facts))
-    }
-
-    /// Applies the operators' commands that are new in this change, so each counts once.
-    //= docs/protocol.md#sc-10
-    fn apply_commands(&self, mark: &mut RoleMark, role: &str, inputs: &JobInputs<'_>) {
-        let (view, Some(progress)) = (&self.facts.view, &mut mark.progress) else { return };
-        let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
-        for (member, update) in &inputs.updates {
-            let known = view.requests().of(member).updates.get(role).and_then(|known| known.order);
-            if let Some((_, order)) = update.order
-                && update.order != known
-            {
-                let mut now_ms = clock_ms(self.facts);
-                if order == Order::Resume && self.facts.schedules_start_ms().is_none() {
-                    // The clock may be what is wrong, and going back would repeat runs.
-                    now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
-                }
-                if let Some(listing) =
-                    mark.listing.as_mut().filter(|it| it.hold == Hold::Held && order == Order::Pause)
-                {
-                    // The job is paused already, but an operator's pause must outlast the hold.
-                    //= docs/protocol.md#sc-21
-                    (listing.hold, progress.revision) = (Hold::HeldAndPaused, self.token());
-                }
-                progress.apply_command(order, (self.token(), now_ms), turn, view.timing().member_timeout);
-            }
-        }
     }
 
     /// Applies the owner's job update. Returns `None` if there is none, or if it does not apply
@@ -272,7 +249,15 @@ impl NextJobs<'_> {
             self.requests.of(&owner.id).candidates(owner.job_index(role)?).first()?.report.unfit.is_none();
         let stays = inputs.change.is_none() && view.role(role)?.to.is_none() && !owner.drains && is_fit;
         planted!(OwnersClockDecides => return stays.then_some(new));
-        (stays && is_due).then_some(new)
+        if !(stays && is_due) {
+            return None;
+        }
+        match self.edits.must_yield(role, entry.action) {
+            None => Some(new),
+            Some(Yield::Wait) => None,
+            Some(Yield::Plan) => Some(old.renewed(self.token())),
+            Some(Yield::Slot { next_ms }) => Some(old.without_slot(slot_ms, next_ms).renewed(self.token())),
+        }
     }
 
     /// Records the start of a turn, and switches the job to the schedule that is now in force.
@@ -298,6 +283,10 @@ impl NextJobs<'_> {
             progress = old;
             progress.change_schedule(mark.since_ms);
             planted!(ChangesDropDueSlots => (progress.from_ms, progress.next_ms) = (starts_ms.max(old.through_ms()), None));
+        }
+        if mark.progress.is_none() {
+            //= docs/protocol.md#sc-18
+            mark.orders.newest = self.token();
         }
         mark.progress = schedule.as_ref().map(|_| progress.renewed(self.token()));
         mark.schedule = schedule;

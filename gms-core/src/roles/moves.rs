@@ -3,13 +3,16 @@
 //! A move asks the owner to hand over, and the owner keeps the role until its application has
 //! finished. The request names the owner's turn (its term of ownership), so a delayed request can't
 //! affect a later one.
+//!
+//! A long run keeps the turn going, so a delayed request could still redirect a later handover. Only a
+//! member that knows of a handover may therefore change its target.
 
 use crate::member::MemberId;
 use crate::model::label::label;
 use crate::model::refusals::MoveRefusal;
 use crate::model::token::Token;
-use crate::view::View;
 use crate::view::table::Move;
+use crate::view::{View, ViewId};
 
 /// Most roles that an error message lists.
 const NAMED_MAX: usize = 10;
@@ -20,6 +23,22 @@ impl Move {
     pub(crate) fn is_open(&self, view: &View) -> bool {
         let is_requested = view.role(&self.role).is_some_and(|role| role.to == Some(self.to));
         !is_requested && can_move(view, &self.role, &self.to) == Ok(self.turn)
+    }
+
+    /// Whether the role has got another target between these two views.
+    //= docs/protocol.md#ro-8
+    pub(crate) fn is_overtaken(&self, old: &View, new: &View) -> bool {
+        planted!(LateOrdersLand => return false);
+        let target = |view: &View| view.role(&self.role)?.to;
+        target(new).is_some() && target(new) != target(old)
+    }
+
+    /// Whether a member that sent this in the view `sent_in` may have missed the pending handover. It repeats
+    /// the request in each view, unless that has overtaken it.
+    //= docs/protocol.md#ro-8
+    pub(crate) fn may_be_late(&self, sent_in: ViewId, view: &View) -> bool {
+        planted!(LateOrdersLand => return false);
+        sent_in < view.id() && view.role(&self.role).is_some_and(|role| role.to.is_some())
     }
 }
 

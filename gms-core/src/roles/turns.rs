@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::event::{Event, Lease};
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
+use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress, RoleMark};
 use crate::model::options::RoleOptions;
 use crate::model::request::{Kind, shard_names, shard_of};
 use crate::model::secret::TurnKey;
@@ -327,12 +327,14 @@ impl Turns {
         if self.current(role) == Some(turn) { Some(*progress) } else { None }
     }
 
-    /// Queues an operator's command. Returns `false` if one for this role is still pending.
-    pub(crate) fn order(&mut self, role: &str, order: Order) -> bool {
+    /// Queues an operator's command, which was given in the view with the token `given_in`. Returns `false`
+    /// if one for this role is still pending.
+    pub(crate) fn order(&mut self, role: &str, order: Order, given_in: Token) -> bool {
         let is_free = !self.has_order(role);
         if is_free {
             self.orders = self.orders.wrapping_add(1);
             self.update(role).order = Some((self.orders, order));
+            self.update(role).order_given_in = Some(given_in);
         }
         is_free
     }
@@ -428,8 +430,10 @@ impl Turns {
     }
 
     /// Asks the cluster to drop the stored state of a role that no member requests.
-    pub(crate) fn forget(&mut self, role: &str) {
-        self.update(role).forget = true;
+    pub(crate) fn forget(&mut self, role: &str, given_in: Token) {
+        let update = self.update(role);
+        update.forget = true;
+        update.forget_given_in = Some(given_in);
     }
 
     /// Asks the cluster to accept that a job has one host.
@@ -480,11 +484,16 @@ impl Turns {
             update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
             let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
             update.order.take_if(|order| Some(*order) == sent);
+            update.order_given_in = update.order.and(update.order_given_in);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);
             let is_quitting = !self.requested.contains_key(role) && me.job_index(role).is_some();
             update.is_orphaned &= is_quitting;
             let withdrawn = (!self.requested.contains_key(role)).then_some(me.id);
-            update.forget = update.forget && view.can_forget_without(role, withdrawn);
+            let is_late = |mark: &RoleMark| mark.orders.have_overtaken(update.forget_given_in, view.token());
+            update.forget = update.forget
+                && view.can_forget_without(role, withdrawn)
+                && !view.job_state(role).is_some_and(is_late);
+            update.forget_given_in = update.forget_given_in.filter(|_| update.forget);
             update.forgets_standbys =
                 update.forgets_standbys && (is_quitting || view.has_lost_standbys(role));
             *update != JobUpdate::default()

@@ -23,7 +23,9 @@ use serde::de::DeserializeOwned;
 
 use crate::model::candidacy::{Candidacy, Findings, Report};
 use crate::model::crontab::{CrontabEdit, CrontabReport, HOSTS_MAX};
-use crate::model::job::{Cause, Entry, Gap, JobUpdate, Notice, Outcome, Progress, Retry, RoleMark, Run};
+use crate::model::job::{
+    Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
+};
 use crate::model::secret::TurnKey;
 
 use super::decode::{read_value, value_bytes};
@@ -50,6 +52,8 @@ const PASSED: u8 = 13;
 const NOTICE_SPANS: u8 = 14;
 const HAD_STANDBY: u8 = 20;
 const OTHERS_FINISHED: u8 = 21;
+/// An older proposer leaves it alone when it applies an order. That only lets a late order pass, as it does itself.
+const ORDER_STAMPS: u8 = 22;
 
 // Snapshots of 0.1.4 record crontabs in these three.
 const ORIGIN: u8 = 30;
@@ -68,6 +72,8 @@ const CANDIDATE_FINDINGS: u8 = 3;
 const UPDATE_NOTICED: u8 = 1;
 const UPDATE_ORDER: u8 = 2;
 const UPDATE_FORGETS_STANDBYS: u8 = 10;
+const UPDATE_ORDER_GIVEN_IN: u8 = 11;
+const UPDATE_FORGET_GIVEN_IN: u8 = 12;
 
 /// A value that a record carries as a numbered extension of at most 64 bytes.
 pub(crate) trait Extension: Serialize + DeserializeOwned {
@@ -218,6 +224,7 @@ pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
         origin,
         hosts,
         is_spreading,
+        orders,
     } = mark.clone();
     let bytes = &mut Vec::new();
     let plain_progress = progress.map(|it| split_progress(bytes, it));
@@ -234,6 +241,9 @@ pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
     write_field(bytes, SPREAD, (is_spreading || was_spread).then_some((is_spreading, was_spread)));
     write_field(bytes, LISTING, listing);
     write_field(bytes, HOSTS, hosts.as_ref().map(|it| &it.list).filter(|list| !list.is_empty()));
+    // Last, where 0.1.11 copies it to. Otherwise each change of proposer would rewrite the row.
+    let has_stamps = orders != OrderStamps::default();
+    write_field(bytes, ORDER_STAMPS, has_stamps.then_some((orders.newest, orders.dropped)));
     bytes.extend(unknown);
     // The base encoding lacks that cause.
     let cause = if was_spread { Some(Cause::Released) } else { cause };
@@ -256,6 +266,10 @@ fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
         match (tag, &mut mark.progress) {
             (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
             (OTHERS_FINISHED, _) => mark.others_finished = value_of(field) == Some(true),
+            (ORDER_STAMPS, _) => {
+                let (newest, dropped) = value_of(field).unwrap_or_default();
+                mark.orders = OrderStamps { newest, dropped };
+            }
             (RAN_ON, _) => mark.ran_on = value_of(field),
             (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
                 read_progress_field(progress, tag, field);
@@ -349,7 +363,16 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
 }
 
 pub(super) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
-    let JobUpdate { entry, ended, is_orphaned, forget, forgets_standbys, order } = *update;
+    let JobUpdate {
+        entry,
+        ended,
+        is_orphaned,
+        forget,
+        forget_given_in,
+        forgets_standbys,
+        order,
+        order_given_in,
+    } = *update;
     // `ends` writes `took_ms`.
     let split = |Entry { turn, after, action, noticed, took_ms: _ }| ((turn, after, action), noticed);
     let (plain_entry, noticed) = entry.map(split).unzip();
@@ -357,6 +380,8 @@ pub(super) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
     write_field(&mut bytes, UPDATE_NOTICED, noticed.filter(|noticed| *noticed > 0));
     write_field(&mut bytes, UPDATE_ORDER, order);
     write_field(&mut bytes, UPDATE_FORGETS_STANDBYS, forgets_standbys.then_some(true));
+    write_field(&mut bytes, UPDATE_ORDER_GIVEN_IN, order_given_in);
+    write_field(&mut bytes, UPDATE_FORGET_GIVEN_IN, forget_given_in);
     entry.into_iter().for_each(|entry| ends::write_entry(&mut bytes, entry));
     bytes
 }
@@ -369,6 +394,8 @@ pub(super) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
             (UPDATE_NOTICED, Some(entry)) => entry.noticed = value_of(field).unwrap_or(0),
             (UPDATE_FORGETS_STANDBYS, _) => update.forgets_standbys = value_of(field) == Some(true),
             (UPDATE_ORDER, _) => update.order = value_of(field),
+            (UPDATE_ORDER_GIVEN_IN, _) => update.order_given_in = value_of(field),
+            (UPDATE_FORGET_GIVEN_IN, _) => update.forget_given_in = value_of(field),
             (_, Some(entry)) => ends::read_entry(entry, tag, field),
             _ => {}
         }

@@ -54,7 +54,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     host.wait_for("log", "stays in force");
     host.crontab("c", &second);
     host.wait_for("words", "two");
-    host.wait_for("log", "both can run at once");
+    host.wait_for("log", "it has lost its results and its pause");
     wait_until("the new job has run", || host.dir().join("new").exists());
     host.wait_output("status", |status| !status.contains("The crontab") && !status.contains("differs"));
 

@@ -240,6 +240,13 @@ impl Progress {
         self.earlier = self.last.take().or(self.earlier);
     }
 
+    /// Leaves a due slot, and those before it, to another version of the job's line. That one counts them.
+    pub(crate) fn without_slot(mut self, slot_ms: u64, next_ms: Option<u64>) -> Self {
+        self.give_up_run();
+        self.skip_until(slot_ms.max(self.from_ms));
+        Self { next_ms, ..self }
+    }
+
     /// Switches to another schedule. The results and the open run stay, so the next owner retries
     /// that run or reports it.
     //= docs/protocol.md#sc-5

@@ -50,7 +50,9 @@ impl InView {
         };
         let contact = self.facts.contacts.handle_frame(index, &head, received_at);
         self.handle_contact(&contact, &head, out);
-        self.handle_member_frame(contact.from, Some(reply), body, out);
+        if !self.is_late_move(head.view, &body) {
+            self.handle_member_frame(contact.from, Some(reply), body, out);
+        }
     }
 
     /// Handles a frame that came in datagrams, because the sender's streams seem blocked.
@@ -64,11 +66,16 @@ impl InView {
         let Some(from) = self.facts.view.by_short(head.sender).map(|m| m.id) else { return };
         if self.leaving.is_decided() {
             self.handle_while_departing(&head, &body, out);
-        } else {
+        } else if !self.is_late_move(head.view, &body) {
             // This makes the response go in datagrams too.
             self.channels.doubt_streams(&self.facts, from, out);
             self.handle_member_frame(from, None, body, out);
         }
+    }
+
+    fn is_late_move(&self, sent_in: ViewId, body: &FrameBody) -> bool {
+        let FrameBody::Request(ChangeRequest::MoveRole(wanted)) = body else { return false };
+        wanted.may_be_late(sent_in, &self.facts.view)
     }
 
     /// Handles a frame that this member sent to itself, as both proposer and acceptor.

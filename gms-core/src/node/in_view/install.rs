@@ -153,6 +153,8 @@ impl InView {
         self.early_warning.handle_view_installed(&self.facts, out);
         let redirect = (!self.facts.is_coordinator()).then(|| self.cluster_info(Asked::default()));
         self.admission.handle_view_installed(&self.facts, redirect.as_ref(), out);
+        self.own_requests.drop_overtaken_moves(&self.facts, &old);
+        self.requests.drop_overtaken_moves(&self.facts, &old);
         self.own_requests.handle_view_installed(&self.facts);
         self.withdraw_from_seat();
         if self.facts.view.at(self.facts.view.len() - 1).joined_in > old.id() {

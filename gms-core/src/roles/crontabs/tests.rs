@@ -98,6 +98,47 @@ fn one_command_ends_a_hold() {
 }
 
 #[test]
+//= docs/protocol.md#sc-18
+fn an_order_counts_only_if_its_member_knew_the_last() {
+    let mut site = Site::with(0b11);
+    let given_in = |order, site: &Site| JobUpdate {
+        order: Some((site.test.facts.view.token().0 as u32, order)),
+        order_given_in: Some(site.test.facts.view.token()),
+        ..JobUpdate::default()
+    };
+    let (early, late) = (site.test.facts.view.token(), given_in(Order::Resume, &site));
+    site.update("j0", given_in(Order::Pause, &site));
+    // Another job's order is no obstacle.
+    site.update("j1", JobUpdate { order: Some((0, Order::Pause)), ..late });
+    site.update("j0", late);
+    assert_eq!(site.paused(), 0b11);
+    let mark = site.test.facts.view.job_state("j0").unwrap();
+    assert_eq!([Order::Resume, Order::Pause].map(|order| mark.has_refused(order, early)), [true, false]);
+    site.update("j0", given_in(Order::Resume, &site));
+    // A member of 0.1.11 names no view.
+    site.order("j1", Order::Resume);
+    assert_eq!(site.paused(), 0);
+}
+
+#[test]
+//= docs/protocol.md#sc-18
+fn a_late_request_to_forget_spares_a_pause() {
+    let mut site = Site::with(0b1);
+    (0..3).for_each(|n| site.stop(n));
+    let forget = |site: &Site| JobUpdate {
+        forget: true,
+        forget_given_in: Some(site.test.facts.view.token()),
+        ..JobUpdate::default()
+    };
+    let late = forget(&site);
+    site.order("j0", Order::Pause);
+    site.update("j0", late);
+    assert_eq!(site.paused(), 0b1);
+    site.update("j0", forget(&site));
+    assert_eq!(site.known(), 0);
+}
+
+#[test]
 fn a_typo_protects_only_its_own_file() {
     let mut site = Site::with(0b11_0111);
     for jobs in [0b11_0111, 0b01_0011] {
@@ -354,7 +395,10 @@ impl Site {
     }
 
     fn order(&mut self, job: &str, order: Order) {
-        let update = JobUpdate { order: Some((0, order)), ..JobUpdate::default() };
+        self.update(job, JobUpdate { order: Some((0, order)), ..JobUpdate::default() });
+    }
+
+    fn update(&mut self, job: &str, update: JobUpdate) {
         self.decide(self.test.amended(&id(0), |record| {
             let requests = Requests { updates: [(job.into(), update)].into(), ..record.decode_requests() };
             let kinds: Vec<_> = (0..record.roles.len()).map(|index| record.kind_at(index)).collect();

@@ -23,13 +23,16 @@ use crate::clock;
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
 use crate::member::MemberId;
-use crate::roles::{Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of};
+use crate::roles::{
+    MoveRefusal, Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of,
+};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
 use crate::runtime::jobs::turn::Turn;
 use crate::runtime::request::{ClaimHandle, Grants, Request};
 use crate::runtime::shared::Shared;
+use crate::view::View;
 
 /// The shortest time between two starts of a job that returns early. Each turn costs views.
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
@@ -132,15 +135,26 @@ impl Gms {
 
     /// Asks the owner of a role to hand it over to the member `to`.
     ///
-    /// This returns once the request is under way. The owner sees [`Turn::handover_asked`]
+    /// This returns once the cluster has taken the request. The owner sees [`Turn::handover_asked`]
     /// complete, and keeps the role until it drops its turn.
     ///
     /// # Errors
     ///
-    /// Fails if the role can't move to that member, or if this member can't make requests now.
+    /// Fails if the role can't move to that member, or if this member can't make requests now. Also
+    /// fails if the cluster has not decided within the member timeout, though it may still do so.
     pub async fn move_role(&self, role: impl Into<String>, to: MemberId) -> Result<(), MoveError> {
-        let (role, (_, requests)) = (role.into(), self.parts());
-        requests.request(|reply| Request::MoveRole { role, to, reply }).await?
+        let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
+        let before = self.view();
+        requests.request(|reply| Request::MoveRole { role: role.clone(), to, reply }).await??;
+        let before = before.ok_or(MoveRefusal::Unconfirmed)?;
+        let turn = |view: &View| view.role(&role).map(|it| view.turn_token(it));
+        // The handover may be over before this task sees a view with it.
+        let is_taken =
+            |view: &View| turn(view) != turn(&before) || view.role(&role).is_some_and(|it| it.to == Some(to));
+        tokio::select! {
+            Ok(_) = views.wait_for(|view| view.as_deref().is_some_and(is_taken)) => Ok(()),
+            () = alarm::sleep(before.timing().member_timeout) => Err(MoveRefusal::Unconfirmed.into()),
+        }
     }
 
     /// Like [`Turn::cluster_time_ms`], for a caller that uses one clock for all its turns.
@@ -184,8 +198,8 @@ impl Gms {
     ///
     /// # Errors
     ///
-    /// Fails if the role has no schedule. Also fails if
-    /// the cluster has not decided within the member timeout, though it may still do so.
+    /// Fails if the role has no schedule, or another command overtakes this one. Also fails if the cluster
+    /// has not decided within the member timeout. It may still do so, but not after a later command.
     pub async fn control_job(&self, role: impl Into<String>, order: Order) -> Result<Progress, OrderError> {
         let role = role.into();
         let (_, requests) = self.parts();

@@ -191,3 +191,17 @@ fn fields_keep_their_bytes_and_unknown_ones_pass() {
     assert_eq!(sent(&test.facts.view).role_marks().collect::<Vec<_>>(), [("job", mark)]);
     assert_eq!(sent(&test.facts.view), *test.facts.view);
 }
+
+#[test]
+//= docs/protocol.md#sc-18
+fn the_views_of_orders_are_fields() {
+    let update =
+        JobUpdate { order_given_in: Some(Token(5)), forget_given_in: Some(Token(6)), ..JobUpdate::default() };
+    let bytes = update_bytes("job", &update);
+    assert_eq!(bytes, b"job\0\0\0\0\0\x0b\x01\x05\x0c\x01\x06");
+    assert_eq!(read_update(&bytes), Some(("job".into(), update)));
+    let row = "\0job\0j\0\0\0\0\0\x16\x02\x05\x04";
+    let (role, class, Some(mark)) = read_job_row(row) else { panic!("it is a mark") };
+    assert_eq!((mark.orders.newest, mark.orders.dropped), (Token(5), Token(4)));
+    assert_eq!(job_row(role, class, &mark), row);
+}
