@@ -93,6 +93,8 @@ pub(crate) struct Client {
     pub(crate) is_alive: bool,
     pub(crate) frozen_until: Timestamp,
     pub(crate) cut_until: Timestamp,
+    /// Until when only its renewals reach the member on its host.
+    pub(crate) refused_until: Timestamp,
     /// The longest time that a message takes to or from its member.
     pub(crate) delay: Duration,
     /// The open request for a role (its *claim*), and the newest version of its state seen so far.
@@ -179,6 +181,11 @@ impl Client {
 
     /// Whether it runs, and reaches its member without delay.
     pub(crate) fn is_well(&self, now: Timestamp) -> bool {
+        self.can_renew(now) && now >= self.refused_until
+    }
+
+    /// The same for its renewals alone.
+    pub(crate) fn can_renew(&self, now: Timestamp) -> bool {
         self.is_alive && self.delay.is_zero() && now >= self.frozen_until.max(self.cut_until)
     }
 

@@ -7,6 +7,7 @@
 //! A *worker* is a host's cron daemon, `gms cron`. `world/workers.rs` drives the workers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use gms_core::clients::{ClaimId, ClaimState};
@@ -30,8 +31,11 @@ pub(crate) const CRONTAB: &str = "crontab:jobs";
 /// A host, and a counter that tells its successive host names apart.
 pub(crate) type HostName = (Host, u32);
 
+/// These jobs are the versions of one unnamed line. Their names end in a checksum, as derived names do.
+pub(crate) const UNNAMED: Range<u8> = 240..255;
+
 pub(crate) fn role_of(job: u8) -> String {
-    format!("{PREFIX}{job}")
+    if UNNAMED.contains(&job) { format!("{PREFIX}{job:06x}") } else { format!("{PREFIX}{job}") }
 }
 
 /// The job state of the whole simulation.

@@ -10,10 +10,12 @@
 mod accounts;
 mod backups;
 mod copies;
+mod edits;
 mod history;
 mod notices;
 mod orders;
 mod runs;
+mod stuck;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -32,9 +34,11 @@ use history::{Calm, History, Seen};
 
 pub(super) use accounts::NoTimeVanishes;
 pub(super) use copies::MajorityOfCopies;
+pub(super) use edits::EditsRunOnce;
 pub(super) use notices::FailuresAreReported;
 pub(super) use orders::OrdersHold;
 pub(super) use runs::RunsFollowOptions;
+pub(super) use stuck::StuckOwnersGiveWay;
 
 /// Describes a scheduled job that has neither started nor ended a run since `since`, though it is not
 /// paused and its hosts agree on its line.
@@ -182,6 +186,12 @@ impl<R: Rule> EachJob<R> {
                 period_ms: period_ms(&schedule),
                 progress,
                 acts_since,
+                // The status hides the pause with which a crontab holds a job back.
+                has_operators_pause: view
+                    .job(&role_of(*job))
+                    .progress()
+                    .is_some_and(|it| it.paused_ms.is_some()),
+                taken_ms: edits::taken_by_another(view, *job),
             };
             rule.progress(Case { look, history, tally: &mut self.tally }, &new)
                 .map_err(|text| (*job, text))?;

@@ -122,6 +122,8 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<EachLineage<jobs::EachJob<jobs::NoTimeVanishes>>>::default(),
         Box::<EachLineage<jobs::EachJob<jobs::FailuresAreReported>>>::default(),
         Box::<EachLineage<jobs::EachJob<jobs::OrdersHold>>>::default(),
+        Box::<EachLineage<jobs::EditsRunOnce>>::default(),
+        Box::<jobs::StuckOwnersGiveWay>::default(),
         Box::<leases_end::LeasesEnd>::default(),
         Box::<healthy_stay::HealthyStay>::default(),
         Box::<gone_is_gone::GoneIsGone>::default(),

@@ -6,12 +6,15 @@
 //! On half of the days the hosts' files also list different jobs. Operators deploy and roll back,
 //! edit single hosts, restore them from snapshots and rename them. A file is represented as a byte,
 //! with one bit for each job. T is the member timeout.
+//!
+//! On a third of the days every file also has an unnamed line, which becomes another job with each edit.
 
 use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::wire::WireVersions;
 
+use crate::jobs::UNNAMED;
 use crate::network::Host;
 use crate::scenario::{Fault, JobCommand, JobLine, Scenario, Via, WIRE_MIN};
 
@@ -49,9 +52,10 @@ pub fn crontabs(seed: u64) -> Scenario {
     // It draws hosts and times (`up_to` a number of T), and adds faults to the scenario.
     let site = Site { scenario: &mut scenario, rng };
     let ways = [Way::Reload, Way::Restart, if seed.is_multiple_of(3) { Way::NewName } else { Way::Restart }];
-    let mut day =
-        Day { site, t, has_copies, ways, lines: Vec::new(), units: Vec::new(), files, editions: Vec::new() };
+    let (lines, units, editions) = (Vec::new(), Vec::new(), Vec::new());
+    let mut day = Day { site, t, has_copies, ways, lines, units, files, editions, unnamed: None };
     day.install();
+    day.add_unnamed_line();
     day.commands();
     let mut at = t * 4;
     while at < end {
@@ -63,6 +67,9 @@ pub fn crontabs(seed: u64) -> Scenario {
                 let hosts = day.site.rng.u8(..) & day.site.rng.u8(..);
                 day.stop_workers(at, hosts, t * REST)
             }
+            _ if day.unnamed.is_some() && day.one_in(3) => day.edit_unnamed_line(at),
+            _ if day.one_in(8) => day.delay_command(at),
+            _ if day.one_in(8) => day.refuse_connections(at),
             10..=14 => day.deploy(at),
             15..=18 => day.edit_single_hosts(at),
             19..=23 => day.restore(at),
@@ -102,6 +109,8 @@ struct Day<'a> {
     /// The current file of each host. `editions` has every file that any host has had.
     files: Vec<u8>,
     editions: Vec<u8>,
+    /// The version of the unnamed line that all hosts have between edits.
+    unnamed: Option<JobLine>,
 }
 
 impl Day<'_> {
@@ -207,6 +216,77 @@ impl Day<'_> {
                 self.command(at + lasts, job, Resume);
             }
         }
+    }
+
+    /// A command is stuck behind a broken link, and the operator gives another one elsewhere. Host 0 is
+    /// usually the coordinator.
+    fn delay_command(&mut self, at: Duration) -> Duration {
+        use JobCommand::{Pause, Resume, Run};
+        let (job, host) = (self.job(), self.site.scenario.members - 1);
+        let other = if self.one_in(4) { self.site.host() } else { 0 };
+        if host == other {
+            return at;
+        }
+        let (first, second) =
+            [(Resume, Pause), (Pause, Resume), (Run, Run), (Run, Pause)][self.site.rng.usize(0..4)];
+        let (later, end) = (at + self.site.up_to(1), at + self.t * 4);
+        self.site.push(at, Fault::Cut { from: host, to: other });
+        self.site.push(at, Fault::Roles { host, job, command: first });
+        self.site.push(later, Fault::Roles { host: other, job, command: second });
+        self.site.push(end.min(self.site.scenario.run_for).max(at), Fault::Heal);
+        let resumed = end + self.site.up_to(6);
+        self.command(resumed, job, Resume);
+        end
+    }
+
+    /// A worker keeps its connections, but gets no new ones.
+    fn refuse_connections(&mut self, at: Duration) -> Duration {
+        let (host, span) = (self.site.host(), self.site.up_to(20));
+        // The stopwatch needs the workers afterwards.
+        let span = span.min(self.site.scenario.run_for.saturating_sub(at));
+        self.site.push(at, Fault::RefuseClients { host, span });
+        at + span
+    }
+
+    fn add_unnamed_line(&mut self) {
+        if self.one_in(3) {
+            let every = Some(self.t * self.site.rng.u32(1..=4));
+            let line = JobLine { every, ..self.line(UNNAMED.start) };
+            for host in 0..self.units.len() {
+                self.site.push(Duration::ZERO, Fault::Job(JobLine { host, ..line }));
+            }
+            self.unnamed = Some(line);
+        }
+    }
+
+    /// Edits the unnamed line host by host. Sometimes the first hosts go back instead, and sometimes a host
+    /// fails meanwhile.
+    fn edit_unnamed_line(&mut self, mut at: Duration) -> Duration {
+        let Some(old) = self.unnamed.filter(|old| UNNAMED.contains(&(old.job + 1))) else { return at };
+        let new = JobLine { job: old.job + 1, ..old };
+        let mut hosts: Vec<Host> = (0..self.units.len()).collect();
+        self.site.rng.shuffle(&mut hosts);
+        let (restarts, goes_back) = (self.one_in(2), self.one_in(4));
+        let mut steps: Vec<_> = hosts.iter().map(|host| (*host, old, new)).collect();
+        if goes_back {
+            steps.truncate(self.site.rng.usize(1..=hosts.len()));
+            steps.extend(steps.clone().into_iter().map(|(host, old, new)| (host, new, old)));
+        } else {
+            self.unnamed = Some(new);
+        }
+        if self.one_in(3) {
+            let troubled = at + self.site.up_to(8);
+            self.trouble(troubled);
+        }
+        for (host, from, to) in steps {
+            if restarts {
+                self.site.push(at, self.units[host].clone());
+            }
+            self.site.push(at, Fault::RemoveJob { host, job: from.job });
+            self.site.push(at, Fault::Job(JobLine { host, ..to }));
+            at += self.site.up_to(8);
+        }
+        at + self.t * 6
     }
 
     fn change_line(&mut self) -> u8 {

@@ -293,6 +293,6 @@ mod tests {
         let steps = (0..100).flat_map(|seed| KINDS.iter().flat_map(move |(_, draw)| draw(seed).faults));
         let kinds: BTreeSet<&str> = steps.map(|step| (&step.fault).into()).collect();
         // All but `HangOutgoing`: the list grows with the enum.
-        assert_eq!(kinds.len(), 69, "{kinds:?}");
+        assert_eq!(kinds.len(), 70, "{kinds:?}");
     }
 }

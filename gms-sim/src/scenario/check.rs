@@ -295,6 +295,7 @@ fn hosts_of(fault: &Fault) -> Vec<Host> {
         | Fault::KillClients { host, .. }
         | Fault::FreezeClients { host, .. }
         | Fault::CutClients { host, .. }
+        | Fault::RefuseClients { host, .. }
         | Fault::DelayClients { host, .. }
         | Fault::Squat { host, .. }
         | Fault::StateDir { host, .. }

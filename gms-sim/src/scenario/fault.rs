@@ -285,6 +285,15 @@ pub enum Fault {
         #[serde(with = "humantime_serde", rename = "for")]
         span: Duration,
     },
+    /// A member's workers can't open new connections to it, as when its socket file is deleted. Their
+    /// renewals still pass over the old ones.
+    RefuseClients {
+        /// The member's host.
+        host: Host,
+        /// How long the workers get no new connection.
+        #[serde(with = "humantime_serde", rename = "for")]
+        span: Duration,
+    },
     /// Each message between a member and its clients takes a random time.
     DelayClients {
         /// The member's host.

@@ -19,7 +19,8 @@ use crate::network::link::share;
 pub struct JobLine {
     /// The host whose crontab has the line.
     pub host: Host,
-    /// The job's number. The cluster knows it as `job-0`, `job-1` and so on.
+    /// The job's number. The cluster knows it as `job-0`, `job-1` and so on. The numbers 240 to 254 are
+    /// versions of one unnamed line, from `job-0000f0` on.
     #[serde(default)]
     pub job: u8,
     /// The time between two runs. If omitted, the job is a service, which runs continuously.

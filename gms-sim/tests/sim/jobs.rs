@@ -113,6 +113,118 @@ pub(crate) fn paused_while_due(seed: u64) -> Scenario {
     while_due(seed, faults)
 }
 
+/// Host 2 can't reach the coordinator, so its command lands after a later one of host 0.
+fn overtaken(seed: u64, first: &str, second: &str) -> Scenario {
+    let faults = format!(
+        "{{ at = '10s', do = 'cut', from = 2, to = 0 }},
+        {{ at = '10s', do = 'roles', host = 2, command = '{first}' }},
+        {{ at = '10100ms', do = 'roles', host = 0, command = '{second}' }},
+        {{ at = '14s', do = 'heal' }}"
+    );
+    Scenario { run_for: seconds(20), ..crontab(seed, "every = '20s'", &faults) }
+}
+
+pub(crate) fn resume_comes_late(seed: u64) -> Scenario {
+    overtaken(seed, "resume", "pause")
+}
+
+pub(crate) fn run_comes_late(seed: u64) -> Scenario {
+    overtaken(seed, "run", "run")
+}
+
+/// Host 0 owns the job, and gets no new connections from 10 s on. Odd seeds give it a second address.
+pub(crate) fn owner_gets_no_connections(seed: u64) -> Scenario {
+    let (via, fallback) = [("session", ""), ("claims", ", fallback = 1")][seed as usize % 2];
+    let text = format!(
+        "members = 3\nseed = {seed}\nmember_timeout = '1s'\nfor = '30s'\nfault = [
+            {{ at = '0s', do = 'job', host = 0, every = '2s', priority = 1 }},
+            {{ at = '0s', do = 'job', host = 2, every = '2s' }},
+            {{ at = '0s', do = 'start-worker', host = 0, via = '{via}'{fallback} }},
+            {{ at = '5s', do = 'start-worker', host = 2 }},
+            {{ at = '10s', do = 'refuse-clients', host = 0, for = '20s' }}]"
+    );
+    Scenario::from_toml(&text).expect("a valid scenario")
+}
+
+/// The hosts swap the unnamed line 240 for 241 at 15 s, 25 s and 30 s.
+pub(crate) fn unnamed_line_is_edited(seed: u64) -> Scenario {
+    let edit = |(host, at)| {
+        format!(
+            "{{ at = '{at}s', do = 'remove-job', host = {host}, job = 240 }},
+            {{ at = '{at}s', do = 'job', host = {host}, job = 241, every = '1s' }},"
+        )
+    };
+    let edits = [(0, 15), (1, 25), (2, 30)].map(edit).concat();
+    let faults = format!("{{ at = '0s', do = 'name-host', hosts = '0-2' }}, {edits}");
+    let mut day = crontab(seed, "job = 240, every = '1s'", &faults);
+    // A worker takes its host's name when it starts.
+    day.faults.sort_by_key(|step| !matches!(step.fault, Fault::NameHost { .. }));
+    Scenario { run_for: seconds(35), ..day }
+}
+
+#[test]
+//= docs/protocol.md#sc-18
+fn a_late_command_undoes_no_later_one() {
+    for progress in ends(resume_comes_late) {
+        assert_eq!((progress.paused_ms.is_some(), progress.finished), (true, 0));
+    }
+}
+
+#[test]
+//= docs/protocol.md#ro-8
+fn a_late_move_redirects_no_later_one() {
+    // A hung run delays the handover. Only the move at 16 s comes from a member that knows of it.
+    let text = "members = 3\nmember_timeout = '1s'\nfault = [
+        { at = '0s', do = 'job', hosts = '0-2', every = '2s', hangs = 1 },
+        { at = '0s', do = 'start-worker', host = 0 },
+        { at = '5s', do = 'start-worker', hosts = [1, 2] },
+        { at = '10s', do = 'cut', from = 2, to = 0 },
+        { at = '10s', do = 'roles', host = 2, command = 'move' },
+        { at = '10100ms', do = 'roles', host = 1, command = 'move' },
+        { at = '14s', do = 'heal' },
+        { at = '16s', do = 'roles', host = 2, command = 'move' }]";
+    let mut day = Scenario::from_toml(text).expect("a valid scenario");
+    for (end, target) in [(17, 2), (15, 1)] {
+        day.run_for = seconds(end);
+        day.faults.retain(|step| step.at < seconds(end));
+        let world = run(day.clone()).world;
+        assert_eq!(
+            world.view(0).role("job-0").unwrap().to,
+            Some(world.processes()[target].member().id),
+            "at {end} s"
+        );
+    }
+}
+
+#[test]
+//= docs/protocol.md#cl-11
+fn an_owner_without_new_connections_gives_way() {
+    for (seed, owner) in [(0, 2), (1, 1)] {
+        let world = run(owner_gets_no_connections(seed)).world;
+        assert_eq!(
+            mark(&world).ran_on.as_ref(),
+            Some(&world.processes()[owner].member().name),
+            "seed {seed}"
+        );
+        assert!(progress(&world).missed <= 1, "{:?}", progress(&world));
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-19
+fn each_time_runs_once_during_an_edit() {
+    for seed in sample(0..3) {
+        let world = run(unnamed_line_is_edited(seed)).world;
+        let view = world.up().find_map(|process| process.view()).unwrap();
+        let [old, new] =
+            ["job-0000f0", "job-0000f1"].map(|job| view.job_state(job).unwrap().progress.unwrap());
+        let first_ms = old.from_ms.min(new.from_ms);
+        let (last, _) = new.last.unwrap();
+        assert_eq!(old.finished + new.finished, last.slot_ms / 1_000 - first_ms / 1_000, "{old:?} {new:?}");
+        assert!(new.finished >= 9, "{new:?}");
+    }
+}
+
 #[test]
 //= docs/protocol.md#sc-14
 #[ignore = "slow, so .ci/run runs it"]

@@ -50,7 +50,9 @@ fn fault_of_step(case: &Case<'_>, old: &Seen, new: &Seen) -> Option<&'static str
     let Some(added) = counted(after).checked_sub(counted(before)) else {
         return Some("an open run or a count is lost");
     };
-    if is_copied(case.look, before, after) {
+    // Another version of the line answers for the slots up to one that it has taken.
+    let has_yielded = after.from_ms > before.from_ms && new.taken_ms >= Some(after.from_ms) && added == 0;
+    if has_yielded || is_copied(case.look, before, after) {
         return None;
     }
     let due_by_ms =

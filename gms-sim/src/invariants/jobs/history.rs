@@ -15,7 +15,7 @@ use gms_core::roles::{Order, Outcome, Progress, Run};
 use crate::coverage::Exemption;
 use crate::invariants::progress::{are_together, time_limit};
 use crate::invariants::schedules::may_go_on;
-use crate::jobs::{Daemon, Record, role_of};
+use crate::jobs::{Daemon, Record, UNNAMED, role_of};
 use crate::observe::Look;
 use crate::scenario::JobLine;
 
@@ -48,6 +48,9 @@ pub(in crate::invariants) struct Seen {
     pub(super) progress: Progress,
     /// When the view's proposer first had a lease, the right to act for the cluster.
     pub(super) acts_since: Option<Timestamp>,
+    pub(super) has_operators_pause: bool,
+    /// For a version of an unnamed line: the newest slot that another version has taken.
+    pub(super) taken_ms: Option<u64>,
 }
 
 /// One run of the program.
@@ -94,7 +97,7 @@ pub(in crate::invariants) struct History {
     pub(super) lacked_hook: bool,
     /// Whether any host has had the line without a schedule. Such an owner drops the progress.
     pub(super) was_service: bool,
-    /// When a member last agreed to forget the job.
+    /// When a member last agreed to forget the job, unless a later command has been confirmed.
     forgot_at: Option<Timestamp>,
     /// The slot of the run that an operator has last asked to stop.
     pub(super) stopped_ms: Option<u64>,
@@ -108,6 +111,7 @@ impl History {
             }
             (Record::Ended(outcome), Some(last)) => (last.ended, last.outcome) = (at, outcome),
             (Record::Forgot, _) => self.forgot_at = Some(at),
+            (Record::Confirmed(_, given), _) => self.forgot_at = self.forgot_at.filter(|at| *at >= given),
             (Record::Ordered(Order::Stop { slot_ms }), _) => self.stopped_ms = Some(slot_ms),
             _ => {}
         }
@@ -189,6 +193,8 @@ pub(super) fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption>
     let (mut common, mut can_run) = (None, false);
     for (number, daemon) in &look.truth.jobs.daemons {
         let client = &look.truth.clients[*number];
+        let is_other_version = |other: u8| other != job && UNNAMED.contains(&other) && UNNAMED.contains(&job);
+        Exemption::UnequalFiles.when(daemon.tasks.values().any(|task| is_other_version(task.line.job)))?;
         for task in daemon.tasks.values().filter(|task| client.job.is_none() && task.line.job == job) {
             Exemption::UnequalFiles.when(
                 task.is_retired || *common.get_or_insert_with(|| task.line.shared()) != task.line.shared(),

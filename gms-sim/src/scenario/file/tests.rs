@@ -99,6 +99,7 @@ fn everything() -> Vec<Fault> {
         Fault::KillClients { host: 1, proof: true },
         Fault::FreezeClients { host: 1, span: Duration::from_secs(1) },
         Fault::CutClients { host: 1, span: Duration::from_secs(1) },
+        Fault::RefuseClients { host: 1, span: Duration::from_secs(1) },
         Fault::DelayClients { host: 1, by: Duration::from_secs(1) },
         Fault::StateDir { host: 1, sync: Duration::from_secs(1) },
         Fault::DefaultDir { host: 1 },

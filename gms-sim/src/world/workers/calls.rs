@@ -53,8 +53,14 @@ impl World {
             opens = Some(Box::new((task.role.clone(), options)));
         }
         if daemon.via != Via::OwnMember {
-            let loss = self.job_host(self.truth.clients[number].host).entry_loss;
-            if matches!(request.call, Call::Propose(..)) && self.rng.f64() < loss {
+            let (host, refused_until) =
+                (self.truth.clients[number].host, self.truth.clients[number].refused_until);
+            // Renewals and long polls keep their connections busy, so any other call needs a new one.
+            let has_connection =
+                matches!(request.call, Call::Renew(..) | Call::RenewAll(_) | Call::Watch(..));
+            let is_refused = to == host && self.now < refused_until && !has_connection;
+            let loss = self.job_host(host).entry_loss;
+            if is_refused || (matches!(request.call, Call::Propose(..)) && self.rng.f64() < loss) {
                 return self.tell_worker(number, Input::Answer(id, unavailable()));
             }
             let timeout = WorkerItem::Input(Input::Answer(id, unavailable()));

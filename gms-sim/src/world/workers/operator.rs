@@ -55,6 +55,13 @@ impl World {
                 self.daemons_on(host).into_iter().for_each(|number| self.kill_daemon(number, proof));
                 return false;
             }
+            Fault::RefuseClients { host, span } => {
+                for number in self.daemons_on(host) {
+                    if self.daemon(number).via != Via::OwnMember {
+                        self.truth.clients[number].refused_until = self.now + span;
+                    }
+                }
+            }
             Fault::CutClients { host, .. } => {
                 for number in self.daemons_on(host) {
                     if self.daemon(number).via != Via::OwnMember {
@@ -138,8 +145,7 @@ impl World {
             let (job, order, given) =
                 jobs.orders.remove(&(process.host, id)).expect("each order gets one answer");
             if answer.is_ok() {
-                // Every lineage has seen the order to resume, and waits for its answer.
-                let lineage = self.truth.lineages.of(process.view()).filter(|_| order != Order::Resume);
+                let lineage = self.truth.lineages.of(process.view());
                 jobs.log.push(Logged { at: self.now, job, record: Record::Confirmed(order, given), lineage });
             }
         }

@@ -243,6 +243,13 @@ pub(crate) static CASES: &[Case] = &[
     case(&[PausesDropDueSlots], of!(paused_while_due), 2, "neither run nor counted"),
     case(&[AlarmsWaitForRun], CRONTABS, 100, "reported Missed"),
     case(&[ChangesDropDueSlots], CRONTABS, 100, "neither run nor counted"),
+    case(&[LateOrdersLand], of!(resume_comes_late), 3, "a confirmed pause is lost"),
+    case(&[LateOrdersLand], of!(run_comes_late), 3, "has landed after a later order"),
+    case(&[LateOrdersLand], CRONTABS, 100, "a confirmed order holds"),
+    case(&[StuckOwnersStay], of!(owner_gets_no_connections), 2, "an owner that can't work gives way"),
+    case(&[StuckOwnersStay], CRONTABS, 100, "an owner that can't work gives way"),
+    case(&[EditsRunTwice], of!(unnamed_line_is_edited), 3, "an edit runs nothing twice"),
+    case(&[EditsRunTwice], CRONTABS, 100, "an edit runs nothing twice"),
     case(&[RetryKeepsAttempt], of!(job_moves), 16, "began after"),
     case(&[TurnsForgetProgress], of!(job_moves), 8, "the counts don't add up"),
     // A half-right `--join` founds a second cluster.
