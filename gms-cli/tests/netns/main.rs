@@ -12,6 +12,7 @@ mod addresses;
 mod cluster;
 mod firewalls;
 mod floating_ip;
+mod jobs;
 mod networks;
 
 use std::collections::BTreeSet;

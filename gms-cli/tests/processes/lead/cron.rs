@@ -65,6 +65,53 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     assert_eq!(host.read("starts").lines().count(), 1);
 }
 
+//= docs/protocol.md#sc-19
+#[test]
+fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
+    let host = Host::start();
+    let line = |word| format!("@every 1s echo $GMS_SCHEDULED_AT {word} >> runs");
+    ["b", "c", "d"].iter().for_each(|file| host.crontab(file, &line("old")));
+    let _hosts = [as_member(&host, "b"), as_client(&host, "c"), as_client(&host, "d")];
+    let reloads = || host.read("log").matches("of the crontab is in force").count();
+    let wait_for_runs = |count| {
+        let before = host.read("runs").lines().count();
+        wait_until("the job runs on", || host.read("runs").lines().count() >= before + count);
+    };
+    wait_until("all have read it", || reloads() == 3);
+    wait_for_runs(2);
+    for (edits, file) in (1..).zip(["c", "b"]) {
+        host.crontab(file, &line("new"));
+        wait_until("it has read the edit", || reloads() == 3 + edits);
+        wait_for_runs(3);
+    }
+    host.wait_for("runs", "new");
+    let runs = host.read("runs");
+    let times: BTreeSet<_> = runs.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(times.len(), runs.lines().count(), "{runs}");
+}
+
+//= docs/protocol.md#cl-11
+#[test]
+fn an_owner_whose_socket_is_deleted_gives_way() {
+    // The job passes to another host, or stays by the owner's second address.
+    side_by_side([("", "c"), (",unix:a.sock", "b")], |(fallback, next)| {
+        let host = Host::start();
+        let _member = host.join("own", &[]);
+        for file in ["b", "c"] {
+            host.crontab(file, &format!("# gms: name=x\n@every 1s echo {file} >> runs"));
+        }
+        let _owner = host.spawn(&format!("gms cron b --crontab-name all --at unix:own.sock{fallback}"));
+        host.wait_for("runs", "b");
+        let _standby = fallback.is_empty().then(|| as_client(&host, "c"));
+        fs::remove_file(host.dir().join("own.sock")).unwrap();
+        // A run may still have been going.
+        let before = host.read("runs").lines().count() + 1;
+        wait_until("the job runs again", || {
+            host.read("runs").lines().skip(before).filter(|it| *it == next).count() > 2
+        });
+    });
+}
+
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_killed_gms_cron_leaves_no_overlap() {
