@@ -7,6 +7,7 @@ pub(crate) mod codes;
 pub(crate) mod diagnosis;
 pub(crate) mod flapping;
 pub(crate) mod replicas;
+pub(crate) mod services;
 pub(crate) mod timeout;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +19,13 @@ use utoipa::ToSchema;
 use crate::values::{Millis, Unknown, words};
 use crate::{CRONTAB_PREFIX, History, Quorum, Roles, Seeds, State, View, Voters, Warning, groups};
 use diagnosis::Diagnosis;
+use services::ServiceCount;
 use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
-const NAMED_MAX: usize = 5;
+pub(crate) const NAMED_MAX: usize = 5;
+/// The note on a service whose check fails. It is `about` that service.
+pub(crate) const SERVICE_FAILING: &str = "service_failing";
 /// The step for a job that has no host because its line is wrong.
 pub(crate) const CORRECT_CRONTAB: &str = "correct the crontab";
 
@@ -61,6 +65,9 @@ pub struct Health {
     pub jobs: BTreeMap<String, usize>,
     /// The jobs that would stop with one host, each with that host.
     pub one_host: BTreeMap<String, String>,
+    /// How each service is doing, by its name. Absent without a majority.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<String, ServiceCount>,
     /// Where the cluster keeps its schedules.
     pub schedules: Option<String>,
     /// The number of members.
@@ -105,7 +112,7 @@ pub struct Health {
 pub struct Outage {
     /// The host.
     pub host: String,
-    /// 0 if nothing would stop, 1 if jobs would, and 2 if the cluster would or the answer is stale.
+    /// 0 if nothing would stop, 1 if jobs or services would, and 2 if the cluster would or the answer is stale.
     pub exit_code: u8,
     /// Whether that is the name or the seat of a running member.
     pub has_member: bool,
@@ -115,6 +122,9 @@ pub struct Outage {
     pub stops: Vec<String>,
     /// The jobs that another host would take over.
     pub moves: Vec<String>,
+    /// The services that no other host serves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stops_services: Vec<String>,
     /// Whether the member that answers is out of contact, and so can't tell.
     pub stale: bool,
     /// Who votes. Only with `--join any:`.
@@ -145,8 +155,13 @@ impl Health {
             Some(_) if is_stuck => {}
             Some(voters) => problems.extend(replicas::missing_voters(view, voters, seeds)),
         }
+        let services = services::count(if is_stuck { &[] } else { &view.members });
         if !is_new {
             problems.extend(job_problems(roles));
+            problems.extend(services::problems(&view.members, &services));
+            // The problem says it all.
+            let is_down = |name: &String| services.get(name).is_some_and(ServiceCount::is_down);
+            notes.retain(|it| it.kind != SERVICE_FAILING || !it.about.iter().any(is_down));
         }
         cluster::missing_members(view, history, now_ms, &mut problems);
         problems.extend(flapping::problems(view, history, now_ms));
@@ -161,11 +176,6 @@ impl Health {
             notes.extend(replicas::failed_members(view, history, now_ms));
         }
         let (health, exit_code) = if is_stuck { (Grade::NoMajority, 2) } else { grade(&problems, is_new) };
-        let is_job = |role: &&crate::Role| role.lock != Some(true) && !role.role.starts_with(CRONTAB_PREFIX);
-        let one_host = roles.roles.iter().filter(is_job).filter_map(|role| {
-            let host = role.job.as_ref()?.only_host.clone()?;
-            Some((role.shard_of.as_ref().unwrap_or(&role.role).clone(), host))
-        });
         let rows = groups::fold(&roles.roles);
         Self {
             health,
@@ -176,7 +186,8 @@ impl Health {
             members_only: view.members_only,
             view: view.view,
             jobs: tally(rows.iter().map(|it| it.worst).filter(is_job).map(|it| it.condition())),
-            one_host: one_host.collect(),
+            one_host: one_host(roles),
+            services,
             schedules: view.schedules.clone(),
             members: view.members.len(),
             coordinator: view.coordinator.clone(),
@@ -195,6 +206,19 @@ impl Health {
             unknown: Unknown::default(),
         }
     }
+}
+
+fn is_job(role: &&crate::Role) -> bool {
+    role.lock != Some(true) && !role.role.starts_with(CRONTAB_PREFIX)
+}
+
+/// Returns the jobs that would stop with one host, each with that host.
+fn one_host(roles: &Roles) -> BTreeMap<String, String> {
+    let with_host = |role: &crate::Role| {
+        let host = role.job.as_ref()?.only_host.clone()?;
+        Some((role.shard_of.as_ref().unwrap_or(&role.role).clone(), host))
+    };
+    roles.roles.iter().filter(is_job).filter_map(with_host).collect()
 }
 
 /// Returns the grade and the exit code of a cluster that has a majority.

@@ -172,7 +172,7 @@ pub struct PastCommand {
     pub text: String,
 }
 
-/// What happened to a member, as `gms why` shows it.
+/// What happened to a member or a service, as `gms why` shows it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Story {

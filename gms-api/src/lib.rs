@@ -72,12 +72,13 @@ pub use event::Event;
 pub use event::kind::EventKind;
 pub use event::parts::{
     Changes, CheckResult, Contact, ExclusionCause, Expulsion, Link, QuorumChange, Removal, Retagged,
-    SeedReply, Turn, ViewSummary, Vitals,
+    SeedReply, ServiceChange, ServiceChangeKind, Turn, ViewSummary, Vitals,
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 #[doc(hidden)]
 pub use health::codes::PROBLEM_CODES;
 pub use health::diagnosis::{Cause, Diagnosis};
+pub use health::services::ServiceCount;
 pub use health::timeout::TimeoutAdvice;
 pub use health::{Grade, Health, Outage};
 pub use history::{Absence, History, HistoryQuery, JobStory, PastCommand, PastView, Story, StoryLine};

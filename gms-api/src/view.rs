@@ -165,7 +165,7 @@ pub struct Warning {
     pub what: String,
     /// What to do.
     pub next: String,
-    /// The members, addresses or protocol that it concerns, where status needs them to find a common cause.
+    /// The members, addresses, protocol or service that it concerns, where status needs them to find a common cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub about: Vec<String>,
     /// The step after `gms why`, if a job's advice begins with that command. It never leaves the member.

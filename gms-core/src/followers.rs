@@ -18,6 +18,7 @@
 mod doubts;
 mod former;
 pub(crate) mod list;
+pub(crate) mod news;
 mod quiet;
 pub(crate) mod roster;
 pub(crate) mod serving;

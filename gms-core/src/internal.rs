@@ -20,10 +20,10 @@ pub use crate::event::causes::{
 };
 pub use crate::event::status::{Delays, PeerReport};
 pub use crate::followers::list::MemberList;
-pub use crate::followers::serving::{
-    Choice, PARTIAL, RECENT, Service, check_result, drain_change, keeps_gray, new_check_result, new_drain,
-    service_key, services_of,
+pub use crate::followers::news::{
+    ServiceNews, check_result, drain_change, new_check_result, new_drain, service_news,
 };
+pub use crate::followers::serving::{Choice, PARTIAL, RECENT, Service, keeps_gray, service_key, services_of};
 pub use crate::followers::{Gray, Shown};
 pub use crate::member::services::{
     HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, is_services_tag, named_service, named_services,

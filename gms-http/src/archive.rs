@@ -118,6 +118,8 @@ struct Story {
     changes: VecDeque<Arc<KeptView>>,
     /// Suspicions, checks and bad links.
     doubts: VecDeque<Arc<Event>>,
+    /// What happened to its named services.
+    services: VecDeque<present::services::PastChange>,
 }
 
 impl Archive {
@@ -351,6 +353,7 @@ impl Memory {
             changes.jobs.shrink_to_fit();
         }
         self.count(&view.brief.at);
+        self.take_service_changes(&view.brief);
         let view = Arc::new(view);
         let changes = &view.brief.changes;
         // A restarted member can depart and join in one view.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use gms_api::convert::{LocalState, damped, mark_shown};
-use gms_api::{Grade, Health, PROBLEM_CODES, Voters};
+use gms_api::{Grade, Health, PROBLEM_CODES, ServiceCount, Voters};
 use gms_core::event::Status;
-use gms_core::metrics::{Kind, Metric, Metrics, Value};
+use gms_core::metrics::{CONTACTS_VIEW_MAX, Kind, Metric, Metrics, Value};
 use gms_core::{Stats, clock};
 
 use crate::app::App;
@@ -103,5 +103,22 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
         "When the member's QUIC certificate expires.",
         certificate_expires.map(|end| ("", end)).as_slice(),
     );
+    all.0.extend(service_metrics(status, health));
     all
+}
+
+/// An alert needs both counts to tell a service that is down from one that is drained everywhere.
+fn service_metrics(status: &Status, health: &Health) -> [Metric; 2] {
+    // To limit the time series of a large cluster, only its voters name every service.
+    let is_voter = status.view.as_ref().is_some_and(|view| view.is_holder(&status.me.id));
+    let services = (status.members.len() <= CONTACTS_VIEW_MAX || is_voter).then_some(&health.services);
+    let gauge = |name, help, count: fn(&ServiceCount) -> usize| {
+        let all = services.into_iter().flatten();
+        let samples = all.map(|(name, it)| (name.clone(), Value::Number(count(it) as f64))).collect();
+        Metric { name, help, kind: Kind::Gauge, label: "service", samples }
+    };
+    [
+        gauge("gms_service_serving", "Members on which the service serves.", |it| it.serving),
+        gauge("gms_service_failing", "Members on which its check fails outside a drain.", |it| it.failing),
+    ]
 }

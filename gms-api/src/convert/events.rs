@@ -10,8 +10,8 @@ use gms_core::event::{
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::internal::{
-    HEALTH_TAG, OwnSettings, UNCHECKED_TAG, is_outdated, misfit, new_check_result, new_drain,
-    records_apart_from,
+    HEALTH_TAG, OwnSettings, UNCHECKED_TAG, is_outdated, is_services_tag, misfit, new_check_result,
+    new_drain, records_apart_from, service_news,
 };
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
@@ -24,7 +24,7 @@ use crate::event::parts::NAMED_MAX;
 use crate::values::{Unknown, whole_millis};
 use crate::{
     Accusation, Changes, CheckResult, Contact, Event, EventKind as Kind, Evidence, Expulsion, Link,
-    QuorumChange, Removal, Retagged, SeedReply, Turn, Verifier, ViewSummary,
+    QuorumChange, Removal, Retagged, SeedReply, ServiceChange, Turn, Verifier, ViewSummary,
 };
 
 /// Formats a time in RFC 3339, in UTC and with microseconds.
@@ -202,20 +202,30 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
     }
 }
 
-/// The members of `view` that had other tags `before`.
+/// The members of `view` that had other tags or services `before`.
 pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
     let Some(before) = before else { return Vec::new() };
-    let retagged = |new: &Member| {
-        let old = before.member(&new.id).filter(|old| old.tags != new.tags)?;
-        let has_same_own_tags = own_tags(old).eq(own_tags(new));
-        Some(Retagged {
-            member: new.name.clone(),
-            tags: new.tags.iter().cloned().collect(),
-            check_passes: new_check_result(old, new).filter(|_| has_same_own_tags),
-            drains: new.drains.then_some(true),
-        })
-    };
-    records_apart_from(view, before).filter_map(retagged).collect()
+    let records = records_apart_from(view, before);
+    records.filter_map(|new| tag_change(before.member(&new.id)?, new)).collect()
+}
+
+fn tag_change(old: &Member, new: &Member) -> Option<Retagged> {
+    if old.tags == new.tags {
+        return None;
+    }
+    let has_same_own_tags = own_tags(old).eq(own_tags(new));
+    let only_services = tags_beside_services(old).eq(tags_beside_services(new));
+    let services = service_news(old, new).into_iter();
+    let services =
+        services.map(|(service, news)| ServiceChange { service, change: variant_name(news).into() });
+    Some(Retagged {
+        member: new.name.clone(),
+        tags: new.tags.iter().cloned().collect(),
+        check_passes: new_check_result(old, new).filter(|_| has_same_own_tags),
+        drains: new.drains.then_some(true),
+        services: services.collect(),
+        only_services: only_services.then_some(true),
+    })
 }
 
 /// Adds the members of `view` that have begun or ended a drain since the view `before`.
@@ -230,9 +240,13 @@ pub fn add_drains(changes: &mut Changes, before: Option<&View>, view: &View) {
     }
 }
 
-/// The tags of a member, without those of its health check.
+fn tags_beside_services(member: &Member) -> impl Iterator<Item = &(String, String)> {
+    member.tags.iter().filter(|(key, _)| !is_services_tag(key))
+}
+
+/// The tags of a member, without those of its health check and its named services.
 fn own_tags(member: &Member) -> impl Iterator<Item = &(String, String)> {
-    member.tags.iter().filter(|(key, _)| key != HEALTH_TAG && key != UNCHECKED_TAG)
+    tags_beside_services(member).filter(|(key, _)| key != HEALTH_TAG && key != UNCHECKED_TAG)
 }
 
 fn excluded(view: u64, cause: &ExclusionCause, names: &Names) -> Kind {

@@ -14,13 +14,14 @@ use gms_core::transport::CertificateStatus;
 
 use super::authorities::Authorities;
 use super::jobs::{add_lone_candidates, owners_by};
-use super::status::{is_members_only, seeds, view};
+use super::status::{is_members_only, member, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
 use super::{damping, outsiders, replicas, variant_name};
 use crate::health::cluster::{self, BROKEN_LINK_LOSS, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
 use crate::health::flapping;
 use crate::health::replicas::explain_wait;
+use crate::health::services::stopped_without;
 use crate::{
     CRONTAB_PREFIX, Grade, Health, History, Member, MemberStatus, Outage, State, TimeoutAdvice, View, Warning,
 };
@@ -204,7 +205,7 @@ impl LocalState {
     pub fn outage(&self, survey: &Survey, host: &str) -> Option<Outage> {
         let warnings = survey.undenied(&self.status, &self.warnings);
         let (failover, Findings { links, unchecked, .. }) = self.analyse(survey, &warnings);
-        let mut outage = outage_by(&self.status, &failover, host)?;
+        let mut outage = outage_by(&self.status, &self.view.members, &failover, host)?;
         outage.notes.extend(links.into_iter().chain(unchecked));
         Some(outage)
     }
@@ -311,10 +312,11 @@ pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Heal
 
 /// What would stop without `host`, if the cluster knows it. Unlike [`LocalState::outage`], it needs no survey.
 pub fn outage(status: &Status, warnings: &[event::Warning], host: &str) -> Option<Outage> {
-    outage_by(status, &Failover::of(status, warnings), host)
+    let members = Vec::from_iter(status.members.iter().map(|row| member(status.view.as_deref(), row)));
+    outage_by(status, &members, &Failover::of(status, warnings), host)
 }
 
-fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Outage> {
+fn outage_by(status: &Status, members: &[Member], failover: &Failover<'_>, host: &str) -> Option<Outage> {
     let mut found = failover.without(host)?;
     // If the cluster would restart by itself, the lost majority becomes a mere note.
     let heals =
@@ -336,17 +338,20 @@ fn outage_by(status: &Status, failover: &Failover<'_>, host: &str) -> Option<Out
         jobs
     };
     let stops = jobs(&found.stops);
+    let lost = Vec::from_iter(found.members.iter().map(ToString::to_string));
+    let stops_services = stopped_without(members, &lost);
     Some(Outage {
         host: host.into(),
-        // 2 if the cluster would stop, 1 if only jobs would, and otherwise 0.
+        // 2 if the cluster would stop, 1 if only jobs or services would, and otherwise 0.
         exit_code: match found.lost {
             Some(Majority::Contact | Majority::Certificates) => 2,
-            _ => u8::from(!stops.is_empty()),
+            _ => u8::from(!stops.is_empty() || !stops_services.is_empty()),
         },
         has_member: found.has_member,
         lost_majority: found.lost.map(|majority| variant_name(majority).into()),
         stops,
         moves: jobs(&found.moves),
+        stops_services,
         stale: status.is_stale(),
         voters: replicas::voters(status),
         notes: heals.into_iter().collect(),

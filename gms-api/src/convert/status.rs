@@ -4,17 +4,19 @@
 //! voters. A *warning* needs an operator, while a *note* is only advice.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, SeedAnswer, SeedRow, Status};
 use gms_core::internal::Shown;
-use gms_core::internal::{Service, plain_name, services_of, shown_seat};
+use gms_core::internal::{SERVICE_TAG, Service, plain_name, services_of, shown_seat};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
 use gms_text::argument;
 
 use super::{micros, replicas, variant_name};
+use crate::health::{NAMED_MAX, SERVICE_FAILING};
 use crate::values::some;
 use crate::values::{Unknown, whole_millis};
 use crate::{
@@ -203,20 +205,47 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     notes
 }
 
-fn failing_services(status: &Status) -> Option<Warning> {
-    let members = status.members.iter().map(|row| &row.member);
-    let failing = Vec::from_iter(members.filter(|it| Service::of_check(it) == Service::Failing));
-    if failing.is_empty() {
-        return None;
+/// A note for each of the first few services whose check fails somewhere.
+fn failing_services(status: &Status) -> Vec<Warning> {
+    // Each member's name, and whether the service drains there. A check without a service has no name.
+    let mut failing = BTreeMap::<Option<String>, Vec<(String, bool)>>::new();
+    for member in status.members.iter().map(|row| &row.member) {
+        let has_short_form = member.tag(SERVICE_TAG).is_some_and(|name| !name.is_empty());
+        let nameless = (!has_short_form).then_some((None, Cow::Borrowed(member)));
+        let named = services_of(member).into_iter().map(|(name, entry)| (Some(name), entry));
+        for (name, entry) in named.chain(nameless) {
+            if Service::of_check(&entry) == Service::Failing {
+                failing.entry(name).or_default().push((member.name.clone(), entry.drains));
+            }
+        }
     }
-    let names = some(failing.iter().map(|it| it.name.clone()));
-    // A deploy stops the service of a drained member on purpose.
-    let (what, next) = if failing.iter().all(|it| it.drains) {
-        (format!("The service is down during a drain of {names}."), "start the service before gms undrain")
+    let mut notes =
+        Vec::from_iter(failing.iter().take(NAMED_MAX).map(|(name, at)| failing_service(name.as_deref(), at)));
+    if failing.len() > NAMED_MAX {
+        let what =
+            format!("The health checks of {} more services fail on some members.", failing.len() - NAMED_MAX);
+        notes.push(warning(SERVICE_FAILING, &what, "gms members shows them"));
+    }
+    notes
+}
+
+fn failing_service(name: Option<&str>, members: &[(String, bool)]) -> Warning {
+    let hosts = some(members.iter().map(|(name, _)| name.clone()));
+    // A deploy stops a drained service on purpose.
+    let (what, next) = if members.iter().all(|(_, drains)| *drains) {
+        let named = name.map_or_default(|name| format!(" {name}"));
+        (
+            format!("The service{named} is down during a drain of {hosts}."),
+            "start the service before gms undrain",
+        )
     } else {
-        (format!("The health check fails on {names}."), "read the member's log there, and repair the service")
+        let of_service = name.map_or_default(|name| format!(" of {name}"));
+        (
+            format!("The health check{of_service} fails on {hosts}."),
+            "read the member's log there, and repair the service",
+        )
     };
-    Some(warning("service_failing", &what, next))
+    warning(SERVICE_FAILING, &what, next).about(name)
 }
 
 /// Where the cluster keeps its schedules.

@@ -1,6 +1,6 @@
 //! Groups of fields that several events share.
 
-use gms_core::internal::{check_result, drain_change};
+use gms_core::internal::{SERVICE_TAG, ServiceNews, check_result, drain_change, is_services_tag};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -66,7 +66,7 @@ pub struct Changes {
     /// How many further entries of `jobs` the history has left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more_jobs: Option<usize>,
-    /// Members whose tags changed. Traces lack it.
+    /// Members whose tags or services changed. Traces lack it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retagged: Vec<Retagged>,
     /// Members that began to drain. Traces lack it.
@@ -93,11 +93,24 @@ impl Changes {
         !self.drained.is_empty() || !self.undrained.is_empty()
     }
 
-    /// Returns the sentences about drains, tags and health checks.
+    /// Removes the drains of members and of services.
+    #[doc(hidden)]
+    pub fn drop_drains(&mut self) {
+        self.drained.clear();
+        self.undrained.clear();
+        for member in &mut self.retagged {
+            member.services.retain(|it| !it.news().is_some_and(ServiceNews::is_drain));
+        }
+        self.retagged.retain(Retagged::has_news);
+    }
+
+    /// Returns the sentences about drains, tags, services and health checks.
     pub fn member_sentences(&self) -> impl Iterator<Item = String> {
         let drained = self.drained.iter().map(|name| drain_change(name, true));
         let undrained = self.undrained.iter().map(|name| drain_change(name, false));
-        drained.chain(undrained).chain(self.retagged.iter().map(ToString::to_string))
+        drained
+            .chain(undrained)
+            .chain(self.retagged.iter().filter(|it| it.has_news()).map(ToString::to_string))
     }
 
     /// Returns the first sentences about jobs, and then one that counts the rest.
@@ -124,7 +137,7 @@ impl Changes {
     }
 }
 
-/// A member whose tags changed.
+/// A member whose tags or services changed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Retagged {
@@ -133,21 +146,85 @@ pub struct Retagged {
     /// All tags that it has now.
     #[schema(value_type = std::collections::BTreeMap<String, String>)]
     pub tags: Tags,
-    /// Whether its health check passes. Present if that result is the only change.
+    /// Whether its health check passes. Present if that result is the only change beside `services`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_passes: Option<bool>,
     /// Set if it drains, so that a failed check is no fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drains: Option<bool>,
+    /// What happened to its named services.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceChange>,
+    /// Set if no tag changed but the reserved ones in which named services travel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_services: Option<bool>,
+}
+
+impl Retagged {
+    /// Whether there is anything to tell. A new order of the same services is no news.
+    #[doc(hidden)]
+    pub const fn has_news(&self) -> bool {
+        self.only_services.is_none() || !self.services.is_empty()
+    }
+
+    /// Says what has changed apart from the named services.
+    fn own_sentence(&self) -> String {
+        let member = &self.member;
+        if let Some(passes) = self.check_passes {
+            let service = self.tags.get(SERVICE_TAG).map(String::as_str);
+            return check_result(member, service, passes, self.drains == Some(true));
+        }
+        let own_tags = self.tags.iter().filter(|(key, _)| !is_services_tag(key));
+        let tags = Vec::from_iter(own_tags.map(|(key, value)| format!("{key}={value}")));
+        if tags.is_empty() {
+            return format!("{member} now has no tags");
+        }
+        format!("{member} now has the tags {}", tags.join(" "))
+    }
 }
 
 impl std::fmt::Display for Retagged {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if let Some(passes) = self.check_passes {
-            return f.write_str(&check_result(&self.member, passes, self.drains == Some(true)));
-        }
-        write!(f, "{} now has {} tags", self.member, if self.tags.is_empty() { "no" } else { "the" })?;
-        self.tags.iter().try_for_each(|(key, value)| write!(f, " {key}={value}"))
+        let own = self.only_services.is_none().then(|| self.own_sentence());
+        let services = self.services.iter().map(|it| it.sentence(&self.member));
+        f.write_str(&Vec::from_iter(own.into_iter().chain(services)).join("; "))
+    }
+}
+
+/// What happened to one named service of a member.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ServiceChange {
+    /// The service's name.
+    pub service: String,
+    /// What happened. `down_in_drain` is a failed check during a drain, which is no fault.
+    pub change: ServiceChangeKind,
+}
+
+impl ServiceChange {
+    /// Says what happened, given the name of the service's member.
+    pub fn sentence(&self, member: &str) -> String {
+        let Self { service, change } = self;
+        let unknown = || format!("{service} on {member}: {change}");
+        self.news().map_or_else(unknown, |news| news.sentence(member, service))
+    }
+
+    fn news(&self) -> Option<ServiceNews> {
+        ServiceNews::ALL.into_iter().find(|news| <&str>::from(*news) == self.change.as_str())
+    }
+}
+
+words! {
+    /// What can happen to a named service.
+    ServiceChangeKind {
+        Added = "added",
+        Removed = "removed",
+        NewPort = "new_port",
+        Passing = "passing",
+        Failing = "failing",
+        DownInDrain = "down_in_drain",
+        Drained = "drained",
+        Undrained = "undrained",
     }
 }
 

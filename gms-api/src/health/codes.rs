@@ -59,6 +59,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "seed_missing",
     "seeds_lag",
     "seeds_not_stored",
+    "service_down",
     "shared_seat",
     "shared_seed_name",
     "similar_roles",

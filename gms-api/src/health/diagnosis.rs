@@ -23,7 +23,7 @@ use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Health, NAMED_MAX};
+use super::{Health, NAMED_MAX, services};
 use crate::values::some;
 use crate::{Candidate, History, Member, Roles, Seed, Seeds, Service, View, Warning};
 
@@ -43,6 +43,9 @@ pub struct Diagnosis {
     pub voters_up: usize,
     /// A phrase for each host that jobs depend on.
     pub one_host: Vec<String>,
+    /// On how many of their members the services serve, such as `redis 0 of 5, web 5 of 5`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub services: Option<String>,
 }
 
 /// What is behind one or more problems.
@@ -172,6 +175,7 @@ impl<'a> Grouping<'a> {
             voters,
             voters_up: health.quorum.reachable + facts.waiting_voters(),
             one_host: one_host(health, facts),
+            services: services::summary(&health.services),
         }
     }
 }
@@ -187,7 +191,7 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     let bad_links = members.iter().filter(|it| it.bad_link == Some(true)).count();
     let state = if bad_links == quiet.len() { "quiet, because of packet loss or overload" } else { "quiet" };
     quiet.sort_unstable();
-    let works = match out_of_service(members) {
+    let works = match out_of_service(health, members) {
         Some(idle) if is_fragile => Some(format!("GMS works, but {idle}, and no voter may fail")),
         Some(idle) => Some(format!("GMS works, but {idle}")),
         None => None,
@@ -200,17 +204,18 @@ fn healthy(health: &Health, members: &[Member]) -> String {
     if let Some(works) = works {
         return works;
     }
-    match health.quorum.may_lose {
-        0 => all + risk,
+    match (health.quorum.may_lose, services::on_one_member(&health.services)) {
+        (0, _) => all + risk,
         _ if !health.one_host.is_empty() => format!("{all}, but some jobs depend on one host"),
-        1 => format!("{all}, and any one host may fail"),
-        hosts => format!("{all}, and any {hosts} hosts may fail"),
+        (_, Some(services)) => format!("{all}, but only one of them serves {services}"),
+        (1, None) => format!("{all}, and any one host may fail"),
+        (hosts, None) => format!("{all}, and any {hosts} hosts may fail"),
     }
 }
 
-/// Counts the members that fail their checks or drain. They don't harm the cluster, but "healthy" alone
+/// Counts the members and services that fail their checks or drain. They don't harm the cluster, but "healthy" alone
 /// would hide them.
-fn out_of_service(members: &[Member]) -> Option<String> {
+fn out_of_service(health: &Health, members: &[Member]) -> Option<String> {
     let count = |state: Service| members.iter().filter(|it| it.service.as_ref() == Some(&state)).count();
     let all = members.len();
     let failing = match count(Service::Failing) {
@@ -225,7 +230,8 @@ fn out_of_service(members: &[Member]) -> Option<String> {
         1 => Some(format!("1 of {all} members is draining")),
         count => Some(format!("{count} of {all} members are draining")),
     };
-    let phrases: Vec<String> = failing.into_iter().chain(draining).collect();
+    let services = services::partly_out(members, &health.services);
+    let phrases: Vec<String> = failing.into_iter().chain(draining).chain(services).collect();
     (!phrases.is_empty()).then(|| phrases.join(", and "))
 }
 

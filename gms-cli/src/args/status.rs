@@ -18,13 +18,13 @@ Examples:
 
 Exit codes:
   0  Healthy
-  1  The cluster is starting, or a job or member needs attention
+  1  The cluster is starting, or a job, service or member needs attention
   2  No majority: the member you ask can't act for the cluster
   3  No answer
 
 With --without:
   0  Nothing would stop
-  1  Some jobs would stop
+  1  Some jobs would stop, or no other host serves a service
   2  The cluster would stop, or has no majority now
   3  No answer
   4  No such host";
@@ -114,8 +114,8 @@ Each member tells what it saw. Ask orders-3 itself about its pauses.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = WHY_EXAMPLES)]
 pub(crate) struct WhyArgs {
-    /// Name, id or address of a member, or else the name of a job; either may be gone
-    #[arg(value_name = "JOB|HOST", value_parser = NonEmptyStringValueParser::new())]
+    /// Name, id or address of a member, or else the name of a job; either may be gone. Or else that of a service
+    #[arg(value_name = "JOB|HOST|SERVICE", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) member: String,
     /// Explain the job, even if a member has the same name
     #[arg(long)]

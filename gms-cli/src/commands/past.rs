@@ -2,11 +2,11 @@
 //!
 //! The API calls a job a *role*.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Error, ErrorKind};
-use gms_api::{Absence, History, PastView};
+use gms_api::{Absence, History, PastView, Retagged, ServiceChange, ServiceChangeKind};
 use serde::Serialize;
 
 use crate::args::{HistoryArgs, WhyArgs};
@@ -17,7 +17,7 @@ use crate::{output, remote};
 /// All past views that a member keeps.
 pub(super) const VIEWS: usize = 1024;
 
-/// `gms why`: what happened to a member or a job.
+/// `gms why`: what happened to a member, a job or a service.
 pub(crate) fn why(args: &WhyArgs) -> Result<Code, Failure> {
     let (asked, name) = (remote::reader(&args.at)?, &args.member);
     let job = || {
@@ -51,6 +51,7 @@ pub(crate) fn history(args: &HistoryArgs) -> Result<Code, Failure> {
     // A script gets every change.
     if !args.json && std::io::stdout().is_terminal() {
         drop_good_starts(&mut views);
+        drop_good_starts_of_services(&mut views);
     }
     views.retain(|view| {
         let is_news = !view.changes.is_routine() || view.changes.has_drains();
@@ -77,9 +78,27 @@ fn drop_good_starts(views: &mut [PastView]) {
     for changes in views.iter_mut().map(|view| &mut view.changes) {
         changes.retagged.retain(|it| {
             let is_first = it.check_passes.is_some() && unchecked.remove(&it.member);
-            !is_first || it.check_passes == Some(false)
+            !is_first || it.check_passes == Some(false) || !it.services.is_empty()
         });
         unchecked.extend(changes.joined.iter().cloned());
+    }
+}
+
+/// The same for each named service.
+fn drop_good_starts_of_services(views: &mut [PastView]) {
+    // For each member whose start is in `views`: its services that have had a change since.
+    let mut seen = BTreeMap::<String, BTreeSet<String>>::new();
+    for changes in views.iter_mut().map(|view| &mut view.changes) {
+        for member in &mut changes.retagged {
+            let Some(seen) = seen.get_mut(&member.member) else { continue };
+            let is_news = |it: &ServiceChange| {
+                let is_first = seen.insert(it.service.clone());
+                !is_first || it.change != ServiceChangeKind::Passing
+            };
+            member.services.retain(is_news);
+        }
+        changes.retagged.retain(Retagged::has_news);
+        seen.extend(changes.joined.iter().map(|name| (name.clone(), BTreeSet::new())));
     }
 }
 
@@ -115,6 +134,19 @@ mod tests {
         let check = |passes| json!({ "retagged": [{ "member": "a", "check_passes": passes }] });
         let mut views = [json!({ "joined": ["a"] }), check(true), check(false), check(true)].map(sample);
         drop_good_starts(&mut views);
+        assert_eq!(views.map(|it| it.changes.retagged.len()), [0, 0, 1, 1]);
+    }
+
+    #[test]
+    fn so_is_that_of_each_service() {
+        let check = |service, change| {
+            let services = json!([{ "service": service, "change": change }]);
+            json!({ "retagged": [{ "member": "a", "only_services": true, "services": services }] })
+        };
+        let joined = json!({ "joined": ["a"] });
+        let mut views =
+            [joined, check("web", "passing"), check("db", "failing"), check("db", "passing")].map(sample);
+        drop_good_starts_of_services(&mut views);
         assert_eq!(views.map(|it| it.changes.retagged.len()), [0, 0, 1, 1]);
     }
 }

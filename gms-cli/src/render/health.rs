@@ -13,8 +13,8 @@ use super::{Paint, Tone, words};
 
 /// The exit code of `gms status --without` if nothing would stop.
 const NOTHING_STOPS: u8 = 0;
-/// Its exit code if jobs would stop, but the cluster would keep its majority.
-const JOBS_STOP: u8 = 1;
+/// Its exit code if jobs or services would stop, but the cluster would keep its majority.
+const WORK_STOPS: u8 = 1;
 /// Advice on the timeout comes with a caution until all members have measured for an hour.
 const OBSERVED_ENOUGH_MS: u64 = 3_600_000;
 
@@ -46,6 +46,10 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     }
     out += &notes(&diagnosis.notes, paint);
     if !diagnosis.causes.is_empty() {
+        if diagnosis.services.is_some() {
+            out += "\n\n";
+            out += service_line(&diagnosis).trim_end();
+        }
         return out;
     }
     out += &format!("\n\ncluster      {}, view {}", health.cluster, health.view);
@@ -69,7 +73,10 @@ pub(crate) fn health_text(health: &Health, paint: Paint) -> String {
     if let Some(voters) = &health.voters {
         out += &format!("spares       {}\n", voters.spares);
     }
-    out + &job_lines(health) + &one_host_lines(&diagnosis) + &release_lines(health)
+    out + &service_line(&diagnosis)
+        + &job_lines(health)
+        + &one_host_lines(&diagnosis)
+        + &release_lines(health)
 }
 
 /// All counts, and each problem with all its cures.
@@ -82,6 +89,7 @@ pub(crate) fn health_details(health: &Health, paint: Paint) -> String {
     };
     let mut out = headline(health, &diagnosis, paint);
     out += &format!("\n\ncluster      {}, view {}\n", health.cluster, health.view);
+    out += &service_line(&diagnosis);
     out += &job_lines(health);
     out += &format!("members      {}\n", health.members);
     out += &format!("coordinator  {}\n", health.coordinator.as_deref().unwrap_or("-"));
@@ -103,6 +111,10 @@ pub(crate) fn health_details(health: &Health, paint: Paint) -> String {
 fn headline(health: &Health, diagnosis: &Diagnosis, paint: Paint) -> String {
     let (word, tone) = grade_word(&health.health);
     paint.tone(tone, &format!("{word}: {}", diagnosis.headline))
+}
+
+fn service_line(diagnosis: &Diagnosis) -> String {
+    diagnosis.services.as_ref().map_or_default(|summary| format!("services     {summary}\n"))
 }
 
 fn job_lines(health: &Health) -> String {
@@ -171,10 +183,15 @@ fn detector_lines(health: &Health) -> String {
 /// What would happen without a host.
 pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
     let host = &outage.host;
+    let work = match (outage.stops.is_empty(), outage.stops_services.is_empty()) {
+        (true, false) => "services",
+        (false, false) => "jobs and services",
+        (_, true) => "jobs",
+    };
     let mut out = match outage.exit_code {
         _ if outage.stale => return paint.bad("no majority: the member asked can't tell; see gms status"),
         NOTHING_STOPS => paint.good(&format!("without {host}, nothing would stop")),
-        JOBS_STOP => paint.warn(&format!("without {host}, jobs would stop")),
+        WORK_STOPS => paint.warn(&format!("without {host}, {work} would stop")),
         _ => paint.bad(&format!("without {host}, the cluster would stop")),
     };
     for (heading, jobs) in [("would stop", &outage.stops), ("would move", &outage.moves)] {
@@ -203,6 +220,14 @@ pub(crate) fn outage_text(outage: &Outage, paint: Paint) -> String {
         out += &advice(&format!("Too few of the other voters {lack}."), next, paint);
     } else if !outage.stops.is_empty() {
         out += &advice("No other host can run them now.", "start, undrain or repair a standby", paint);
+    }
+    if !outage.stops_services.is_empty() {
+        let what = format!("No other host serves {} now.", outage.stops_services.join(", "));
+        out += &advice(
+            &what,
+            "start, undrain or repair that on another host; or accept it with gms drain",
+            paint,
+        );
     }
     out += &notes(&outage.notes, paint);
     if !outage.has_member {

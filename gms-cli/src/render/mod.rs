@@ -21,9 +21,9 @@ pub(crate) use jobs::{job_text, jobs_table, roles_table, top_rows};
 pub(crate) use label::step_sentence;
 pub(crate) use past::{absences_text, history_text, job_story_text, story_text};
 pub(crate) use table::{
-    Layout, aligned, as_heard, certificates_table, drop_unused_tags, fitted, keys_table, member_status,
-    member_tone, members_table, seeds_table, silence_cell, stale_note, status_cell, tags_cell, tags_text,
-    versions_table, view_text,
+    Layout, aligned, as_heard, certificates_table, drop_unused, fitted, keys_table, member_status,
+    member_tone, members_table, seeds_table, services_cell, silence_cell, stale_note, status_cell, tags_cell,
+    tags_text, versions_table, view_text,
 };
 
 /// The value as JSON for programs, or as `text` makes it for people from its escaped strings.

@@ -7,7 +7,7 @@ use std::io::IsTerminal as _;
 
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
-use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG};
+use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -15,7 +15,7 @@ use super::{Paint, Tone};
 /// Up to this size, every member sends heartbeats to every other.
 const ALL_HEARD_MAX: usize = 32;
 
-const HEADINGS: [&str; 11] = [
+const HEADINGS: [&str; 12] = [
     "NAME",
     "STATUS",
     "DUTY",
@@ -26,6 +26,7 @@ const HEADINGS: [&str; 11] = [
     "WATCHED BY",
     "RTT",
     "LOSS IN/OUT",
+    "SERVICES",
     "TAGS",
 ];
 
@@ -37,6 +38,8 @@ const SPARE_HEADINGS: [&str; 6] = ["JOINED", "WATCHED BY", "RTT", "LOSS IN/OUT",
 const TAGS_COLUMNS: usize = 40;
 /// Tags keep this much room, however long the names are.
 const TAGS_COLUMNS_MIN: usize = 12;
+/// How wide the services of a member may be on a terminal.
+const SERVICES_COLUMNS_MAX: usize = 36;
 /// The space between two columns.
 const GAP: &str = "  ";
 
@@ -55,15 +58,15 @@ impl Layout {
     }
 }
 
-/// The table of these members' rows. The column of tags is left out where nobody has any.
+/// The table of these members' rows. The columns of services and tags are left out where nobody has any.
 pub(crate) fn members_table(members: &[Member], layout: Layout, paint: Paint) -> String {
     let tags = |member: &Member| match layout {
         Layout::Pipe => tags_text(&member.tags, "-"),
         Layout::Terminal => tags_cell(member),
     };
     let mut rows = vec![HEADINGS.map(String::from)];
-    rows.extend(members.iter().map(|member| row(member, tags(member))));
-    drop_unused_tags(&mut rows);
+    rows.extend(members.iter().map(|member| row(member, services_cell(member, layout), tags(member))));
+    drop_unused(&mut rows, members);
     let lines = match layout {
         Layout::Pipe => aligned(&rows),
         Layout::Terminal => fitted(&rows, TERMINAL_COLUMNS, &SPARE_HEADINGS),
@@ -73,17 +76,22 @@ pub(crate) fn members_table(members: &[Member], layout: Layout, paint: Paint) ->
     std::iter::once(paint.dim(&lines[0])).chain(rows).collect::<Vec<_>>().join("\n")
 }
 
-/// Empties the last column, which has the tags, if no member has any.
-pub(crate) fn drop_unused_tags<const N: usize>(rows: &mut [[String; N]]) {
+/// Empties the last two columns, with the services and the tags of `members`, where they would say nothing.
+pub(crate) fn drop_unused<const N: usize>(rows: &mut [[String; N]], members: &[Member]) {
+    // The tags and the status tell all about a service in the short form, and scripts count the columns.
+    if !members.iter().flat_map(|it| it.tags.keys()).any(|key| is_services_tag(key)) {
+        rows.iter_mut().for_each(|row| row[N - 2].clear());
+    }
     if rows[1..].iter().all(|row| row[N - 1] == "-") {
         rows.iter_mut().for_each(|row| row[N - 1].clear());
     }
 }
 
-/// A line for each row, with each column as wide as its widest cell.
+/// A line for each row, with each column as wide as its widest cell. An empty column takes no room.
 pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let widths = widths(rows);
-    rows.iter().map(|row| padded(row.iter().cloned().zip(widths))).collect()
+    let line = |row: &[String; N]| padded(row.iter().cloned().zip(widths).filter(|(_, width)| *width > 0));
+    rows.iter().map(line).collect()
 }
 
 /// Like [`aligned`], but for a screen of `width` columns. The first row has the headings, and the last
@@ -93,7 +101,7 @@ pub(crate) fn aligned<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
 /// Names and addresses stay whole, because people copy them.
 pub(crate) fn fitted<const N: usize>(rows: &[[String; N]], width: usize, spare: &[&str]) -> Vec<String> {
     let widths = widths(rows);
-    let mut shown: Vec<usize> = (0..N - 1).collect();
+    let mut shown: Vec<usize> = (0..N - 1).filter(|n| widths[*n] > 0).collect();
     let start_of_tags = |shown: &[usize]| shown.iter().map(|n| widths[*n] + GAP.len()).sum::<usize>();
     for heading in spare {
         let needed = match widths[N - 1] {
@@ -172,6 +180,7 @@ pub(crate) fn member_tone(member: &Member) -> Tone {
     match member_status(member) {
         "suspect" => Tone::Bad,
         "quiet" | "failing" | "checking" => Tone::Warn,
+        _ if member.services.iter().any(|it| it.state == Service::Failing) => Tone::Warn,
         _ => Tone::Plain,
     }
 }
@@ -187,7 +196,7 @@ pub(crate) fn member_status(member: &Member) -> &str {
     }
 }
 
-fn row(member: &Member, tags: String) -> [String; 11] {
+fn row(member: &Member, services: String, tags: String) -> [String; 12] {
     [
         member.name.clone(),
         status_cell(member),
@@ -199,8 +208,25 @@ fn row(member: &Member, tags: String) -> [String; 11] {
         cell(member.watched_by.as_ref()),
         cell(member.rtt_us.map(gms_text::micros)),
         format!("{:.1}% / {:.1}%", member.loss_in * 100.0, member.loss_out * 100.0),
+        services,
         tags,
     ]
+}
+
+/// The cell `SERVICES`. Those that don't serve come first, so that a terminal cuts off the others.
+pub(crate) fn services_cell(member: &Member, layout: Layout) -> String {
+    let mut services = Vec::from_iter(&member.services);
+    services.sort_by_key(|it| it.state == Service::Serving);
+    let words = services.iter().map(|it| match &it.state {
+        Service::Serving => it.name.clone(),
+        state => format!("{}({state})", it.name),
+    });
+    let text = gms_text::escape(&Vec::from_iter(words).join(",")).into_owned();
+    match layout {
+        _ if text.is_empty() => "-".into(),
+        Layout::Pipe => text,
+        Layout::Terminal => shortened(&text, SERVICES_COLUMNS_MAX),
+    }
 }
 
 /// The cell `TAGS` on a terminal. It omits the result of the health check, which `STATUS` shows.
@@ -210,9 +236,10 @@ pub(crate) fn tags_cell(member: &Member) -> String {
     tags_text(&tags, "-")
 }
 
-/// The tags on one line, or `none`.
+/// The tags on one line, or `none`. It omits those in which named services travel.
 pub(crate) fn tags_text(tags: &Tags, none: &str) -> String {
-    let tags: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let own = tags.iter().filter(|(key, _)| !is_services_tag(key));
+    let tags: Vec<String> = own.map(|(key, value)| format!("{key}={value}")).collect();
     // Anybody may give a member tags, and some characters change what a terminal does.
     if tags.is_empty() { none.into() } else { gms_text::escape(&tags.join(" ")).into_owned() }
 }

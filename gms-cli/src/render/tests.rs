@@ -315,3 +315,17 @@ fn top_shows_how_long_a_run_has_taken() {
         top_rows(&[sample(json!({ "role": "x", "job": job }))], "1970-01-01T03:06:00Z".parse().unwrap());
     assert!(rows[1].0.contains("  running 3h05m  "), "{rows:?}");
 }
+
+#[test]
+fn named_services_have_a_column_in_place_of_their_tags() {
+    let (a, mut b) = (member("a", "alive"), member("b", "alive"));
+    b["tags"] = json!({ "zone": "eu-1", "gms.services": "web:80:p-", "gms.services.2": "redis::f-" });
+    b["services"] = json!([{ "name": "web", "state": "serving" }, { "name": "redis", "state": "failing" }]);
+    let members = [a, b].map(sample);
+    for layout in [Layout::Pipe, Layout::Terminal] {
+        let table = members_table(&members, layout, Paint(false));
+        let ends =
+            ["  SERVICES            TAGS", "  -                   -", "  redis(failing),web  zone=eu-1"];
+        assert!(table.lines().zip(ends).all(|(line, end)| line.ends_with(end)), "{table}");
+    }
+}

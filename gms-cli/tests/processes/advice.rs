@@ -25,6 +25,7 @@ fn every_problem_is_listed_documented_and_mended() {
         "convert/jobs",
         "convert/survey.rs",
         "health/replicas.rs",
+        "health/services.rs",
         "convert/replicas.rs",
     ]
     .map(|it| read(format!("gms-api/src/{it}")))

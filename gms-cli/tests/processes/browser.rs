@@ -336,3 +336,17 @@ fn the_page_shows_voters_and_spares() {
     expect(&all[0].http, "bootstrap", 0, "");
     browser.wait_text("voters", "text === 'Voters: r0 (1 wanted, 1 spare).' && !$('voters').hidden");
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn the_page_shows_the_services() {
+    let browser = Browser::start();
+    let services = ["--service", "web.port = 80", "--service", "redis.health_cmd = 'false'"];
+    let member = Member::start_at("a", &free_addr(), &[], &services);
+    browser.open(&format!("http://{}/", member.http));
+    browser.wait_text("verdict", "text.startsWith('Degraded: redis serves nowhere')");
+    browser.wait_text("services", "text === 'Services: redis 0 of 1, web 1 of 1.'");
+    browser.wait_text("members", "text.includes('redis (failing)') && !text.includes('gms.services')");
+    member.http("POST /v1/services/web/drain", "{}");
+    browser.wait_text("events", "text.includes('web on a drains')");
+}

@@ -93,7 +93,7 @@ fn a_deploy_with_a_drain_looks_planned() {
     });
     stdout(&mut site.ask(3, "drain --wait"));
     dir.write("full3", "");
-    dir.wait_for("events", "the service of m3 is down during its drain");
+    dir.wait_for("events", "web on m3 is down during its drain");
     let status = stdout(&mut site.ask(0, "status"));
     assert!(status.contains("1 of 4 members is draining") && !status.contains("check fails"), "{status}");
     fs::remove_file(dir.file("full3")).unwrap();
@@ -124,7 +124,7 @@ fn a_fault_after_a_deploy_comes_first() {
     let mut site = Site::start();
     site.deploy(3);
     site.hosts.dir.write("full3", "");
-    site.first_line("why m3", "m3 does not serve: its health check has failed for T.\n");
+    site.first_line("why m3", "m3 does not serve web: its health check has failed for T.\n");
     site.hosts.dir.wait_for("log3", r#"this member is marked as failing stdout="CRITICAL: disk full""#);
     site.hosts.dir.wait_for("log0", "m3 fails its health check");
     assert_has(&stdout(&mut site.ask(0, "history --json")), &[r#""absences":["#, r#""causes":["failing"]"#]);

@@ -47,6 +47,7 @@ mod seeds;
 #[cfg(target_os = "linux")]
 mod sentinel;
 mod service;
+mod services_shown;
 mod set_seeds;
 mod shared_folder;
 mod simulate;

@@ -36,46 +36,11 @@ pub const PARTIAL: &str = "the member has just started, and may be cut off from 
 /// For how many member timeouts a member that went may just be restarting.
 pub(super) const RESTART_TIMEOUTS: u32 = 2;
 
-/// Returns whether a member's health check passes, if its `new` record has another result than the `old` one.
-pub fn new_check_result(old: &Member, new: &Member) -> Option<bool> {
-    let result = |member: &Member| match Service::of_check(member) {
-        Service::Unchecked => None,
-        service => member.tag(HEALTH_TAG).map(|_| service == Service::Serving),
-    };
-    result(new).filter(|passes| result(old) != Some(*passes))
-}
-
-/// Says that the health check of the member `name` has a new result.
-pub fn check_result(name: &str, passes: bool, drains: bool) -> String {
-    match (passes, drains) {
-        (true, _) => format!("{name} passes its health check"),
-        (false, false) => format!("{name} fails its health check"),
-        // A deploy stops the service on purpose.
-        (false, true) => format!("the service of {name} is down during its drain"),
-    }
-}
-
-/// Returns whether a member drains, if its `new` record starts or ends a drain.
-pub fn new_drain(old: &Member, new: &Member) -> Option<bool> {
-    if old.drains {
-        return (!new.drains).then_some(false);
-    }
-    (Service::of(new, &[]) == Service::Draining).then_some(true)
-}
-
-/// Says that the member `name` has started or ended a drain.
-pub fn drain_change(name: &str, drains: bool) -> String {
-    if drains {
-        format!("{name} drains, so it gets no requests or new work")
-    } else {
-        format!("{name} no longer drains")
-    }
-}
-
 /// Returns the name and entry of each service of a member, in the short form or named.
 pub fn services_of(member: &Member) -> Vec<(String, Cow<'_, Member>)> {
     let named = named_services(&member.tags);
     let short = member.tag(SERVICE_TAG).filter(|name| named.iter().all(|it| it.name() != *name));
+    let short = short.filter(|name| !name.is_empty());
     let short = short.map(|name| (name.to_owned(), Cow::Borrowed(member)));
     let named = named.iter().map(|it| (it.name().to_owned(), Cow::Owned(it.entry(member))));
     short.into_iter().chain(named).collect()

@@ -49,6 +49,8 @@ pub struct Outage {
     pub stops: Vec<String>,
     /// The jobs that another host would take over.
     pub moves: Vec<String>,
+    /// The members that run on that host.
+    pub members: Vec<MemberId>,
 }
 
 /// One member's knowledge of what depends on which host.
@@ -167,6 +169,7 @@ impl<'a> Failover<'a> {
             |site: Site<'_>| host.carries(site) || !gone.is_empty() && self.is_cut_off(site.member, &left);
         let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
         let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
+        outage.members.extend(view.records().filter(|it| host.runs(it)).map(|it| it.id));
         for job in jobs {
             // Every job needs contact and certificates. Only scheduled jobs need disks and clocks.
             let lacks_majority = lost.is_some_and(|majority| {

@@ -14,8 +14,9 @@ use gms_text::escape;
 
 use crate::event::causes::{UNRESOLVED_ADVICE, addresses, lines};
 use crate::event::{Event, JoinRefusal, StopReason, ViewChange};
-use crate::followers::serving::{check_result, drain_change, new_check_result, new_drain};
+use crate::followers::news::{check_result, drain_change, new_check_result, new_drain, service_news};
 use crate::member::Member;
+use crate::member::services::SERVICE_TAG;
 use crate::membership::replicas::report::ReplicaReport;
 use crate::runtime::shared::Shared;
 use crate::view::View;
@@ -78,7 +79,7 @@ impl MemberLog {
         }
     }
 
-    /// Logs who has come or gone, and each new drain or result of a health check.
+    /// Logs who has come or gone, each new drain or result of a health check, and each change of a service.
     fn log_view(&mut self, event: &Event, change: &ViewChange, member: &str) {
         // The event `Joined` has told the first view.
         let Some(before) = self.view.replace(Arc::clone(&change.view)) else { return };
@@ -94,10 +95,19 @@ impl MemberLog {
             let Some(old) = before.member(&new.id) else { continue };
             let name = escape(&new.name);
             if let Some(passes) = new_check_result(old, new) {
-                tracing::info!(target: "gms::event", member, "{}", check_result(&name, passes, new.drains));
+                let line = check_result(&name, new.tag(SERVICE_TAG), passes, new.drains);
+                tracing::info!(target: "gms::event", member, "{}", escape(&line));
             }
             if let Some(drains) = new_drain(old, new) {
                 tracing::info!(target: "gms::drain", "{}", drain_change(&name, drains));
+            }
+            for (service, news) in service_news(old, new) {
+                let line = news.sentence(&name, &service);
+                if news.is_drain() {
+                    tracing::info!(target: "gms::drain", "{line}");
+                } else {
+                    tracing::info!(target: "gms::event", member, "{line}");
+                }
             }
         }
     }

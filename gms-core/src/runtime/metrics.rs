@@ -5,8 +5,8 @@
 use std::fmt;
 
 use crate::event::{MemberStatus, State, Status};
-use crate::followers::serving::Service;
-use crate::member::MemberId;
+use crate::followers::serving::{Service, services_of};
+use crate::member::{Member, MemberId};
 use crate::model::small_map::SmallMap;
 use crate::runtime::observe::measures::Histogram;
 use crate::runtime::observe::stats::{Counters, Stats};
@@ -18,8 +18,9 @@ mod publisher;
 #[cfg(feature = "metrics")]
 pub use publisher::Publisher;
 
-/// Largest view in which each member has a time series for every other member, and for every job.
-const CONTACTS_VIEW_MAX: usize = 128;
+/// Largest view in which each member has a time series for every other member, job and service.
+#[doc(hidden)]
+pub const CONTACTS_VIEW_MAX: usize = 128;
 
 /// What a metric is, as Prometheus calls it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -96,11 +97,15 @@ impl Metrics {
         list.many(("gms_services", Kind::Gauge, "state"), help, Service::ALL.map(sample).into());
         // To limit the time series of a large cluster, only its voters name every member.
         let named = view.filter(|view| view.len() <= CONTACTS_VIEW_MAX || view.is_voter(me));
-        let members = named.into_iter().flat_map(View::records).zip(&states);
+        let members = named.into_iter().flat_map(View::records);
+        let is_advised_against = |it: &Member| Service::as_heard(it, quiet, leaving).is_advice();
+        let is_out = |it: &Member| {
+            is_advised_against(it) || services_of(it).iter().any(|(_, entry)| is_advised_against(entry))
+        };
         list.many(
             ("gms_out_of_service", Kind::Gauge, "peer"),
-            "1 if that member is failing, unchecked or quiet. A drain or a shutdown does not count.",
-            members.map(|(it, state)| (it.name.clone(), Value::Number(flag(state.is_advice())))).collect(),
+            "1 if that member or one of its services is failing, unchecked or quiet. A drain or a shutdown does not count.",
+            members.map(|it| (it.name.clone(), Value::Number(flag(is_out(it))))).collect(),
         );
         list.total(
             "gms_quiet_warnings_total",

@@ -43,6 +43,10 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         add_own_troubles(&memory, now.me, &mut lines);
         add_last_gap(&memory, now.me, &mut lines);
     }
+    for line in present::services::lines(&memory, name) {
+        let place = lines.iter().position(|it| it.at > line.at).unwrap_or(lines.len());
+        lines.insert(place, line);
+    }
     let end = last_end.as_deref();
     let words = if now.joined_in.is_some() {
         let refusal = refusal(open_doubts(&events[entered..]));

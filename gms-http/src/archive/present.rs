@@ -3,6 +3,8 @@
 //! The list says how things stand, and the stored absences say since when. A member without a majority has
 //! only an old view. So it vouches for nobody, and reports only what it has seen itself.
 
+pub(super) mod services;
+
 use gms_api::{Event, EventKind as Kind};
 use gms_core::internal::Service;
 
@@ -23,6 +25,10 @@ pub(crate) struct Now<'a> {
     pub(crate) doubted_after_ms: Option<u64>,
     /// Whether it should get requests, if it is a member or followers still hold it.
     pub(crate) service: Option<Service>,
+    /// The service in its tag `service`, which has the member's own check and drain.
+    pub(crate) short_form: Option<&'a str>,
+    /// Its named services, with their states.
+    pub(crate) named_services: &'a [(String, Service)],
     /// Whether it is quiet because it misses too many tests of its link.
     pub(crate) is_gray: bool,
     /// Whether the member that answers has no contact with a majority.
@@ -83,12 +89,14 @@ pub(super) fn of_member(memory: &Memory, name: &str, refusal: Option<&Event>, no
         return split_off(memory, name, now);
     }
     let check = now.doubted_after_ms.map(|ms| format!("is being checked, after {} of silence", spoken(ms)));
-    match (absence, check) {
+    let mut words = match (absence, check) {
         (Some(absence), Some(check)) => Words { text: format!("{} It {check}.", absence.text), ..absence },
         (Some(absence), None) => absence,
         (None, Some(check)) => Words::new(format!("{name} may have failed: it {check}."), None),
-        (None, None) => Words::new(format!("{name} serves."), None),
-    }
+        (None, None) => Words::new(services::serves(name, now), None),
+    };
+    services::add_reasons(memory, name, now, &mut words);
+    words
 }
 
 /// The present of a member that the view lacks, if the member that answers may be wrong about it.
@@ -132,11 +140,11 @@ fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
         }
         Service::Quiet => ("it has been quiet", Some(format!("Look at its host, and at its link to {me}."))),
         Service::Unchecked => ("its health check has had no result", None),
-        Service::Failing => {
-            ("its health check has failed", Some(format!("The log of {name} has the check's output.")))
-        }
+        Service::Failing => ("its health check has failed", Some(services::look_at_output(name))),
     };
-    Some(Words::new(format!("{name} does not serve: {what}{}.", lasting(memory, name, now)), advice))
+    let is_check = matches!(now.service, Some(Service::Failing | Service::Unchecked));
+    let service = now.short_form.filter(|_| is_check).map_or_default(|service| format!(" {service}"));
+    Some(Words::new(format!("{name} does not serve{service}: {what}{}.", lasting(memory, name, now)), advice))
 }
 
 /// Says what a member that may be cut off has seen of a quiet one.

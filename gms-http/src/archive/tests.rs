@@ -14,6 +14,8 @@ const NOW: Now<'static> = Now {
     joined_in: None,
     doubted_after_ms: None,
     service: None,
+    short_form: None,
+    named_services: &[],
     is_gray: false,
     is_cut_off: false,
     alone_for_ms: None,

@@ -3,11 +3,14 @@
 use std::net::{IpAddr, SocketAddr};
 
 use gms_api::convert::{damped, explain_damping, whole_millis};
+use gms_api::internal::whereabouts;
 use gms_api::{History, HistoryQuery, Story};
+use gms_core::NamedService;
 use gms_core::event::{MemberStatus, State, Status};
-use gms_core::internal::Service;
+use gms_core::internal::{SERVICE_TAG, Service, named_services};
 
 use super::call::Call;
+use crate::app::App;
 use crate::archive::{Archive, Now, explain};
 use crate::problem::Problem;
 
@@ -31,6 +34,11 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         Some(row) => Some(Service::as_heard(&row.member, known.quiet(), &shown.leaving)),
         None => held.map(|member| Service::as_heard(member, &shown.quiet, &shown.leaving)),
     };
+    let named = row.map_or_default(|row| {
+        let state =
+            |it: &NamedService| Service::as_heard(&it.entry(&row.member), known.quiet(), &shown.leaving);
+        Vec::from_iter(named_services(&row.member.tags).iter().map(|it| (it.name().to_owned(), state(it))))
+    });
     let distrusted = status.members.iter().filter(|row| shown.distrusted.contains(&row.member.id));
     let peers = app.control.peer_report();
     let now = Now {
@@ -39,6 +47,8 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         joined_in: row.map(|row| row.joined_in.0),
         doubted_after_ms: doubted.map(|row| whole_millis(row.silent_for)),
         service,
+        short_form: row.and_then(|row| row.member.tag(SERVICE_TAG)).filter(|it| !it.is_empty()),
+        named_services: &named,
         is_gray: row.is_some_and(|row| shown.is_gray(&row.member.id)),
         alone_for_ms: distrusted.map(|row| whole_millis(row.silent_for)).min(),
         has_split_off: peers.may_be_cut_off && !peers.held.is_empty(),
@@ -46,40 +56,61 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };
-    match explain(&app.archive, &name, now) {
-        Some(mut story) => {
-            if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
-                story.summary += &format!(" {}", note.what);
-            }
-            match waits_for {
-                Some(advice) if story.is_member => story.advice = advice,
-                Some(advice) => story.advice.extend(advice),
-                None => {}
-            }
-            super::commands::tell(&app.archive, &mut story.story, |it| it.member.as_ref() == Some(&name));
-            if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
-                story.advice.push("A job has this name too: add --role to see it.".into());
-            }
-            if !former.is_empty() {
-                story.advice.push(format!("Other members had this address before: {former}."));
-            }
-            if name == now.me && status.members.len() > 1 && !now.is_cut_off {
-                story
-                    .advice
-                    .push(format!("Only other members see when {name} is quiet: ask on another host."));
-            }
-            Ok(story)
-        }
-        None => Err(Problem::not_found(format!(
-            "{} has never seen a member {name:?}: {}, or ask on a host whose member has run for longer",
-            now.me,
-            if name.parse::<SocketAddr>().is_ok() {
-                "try the address without its port"
-            } else {
-                "check the name"
-            }
-        ))),
+    let Some(mut story) = explain(&app.archive, &name, now) else {
+        return service_story(&app, &name).await?.ok_or_else(|| never_seen(now.me, &name));
+    };
+    if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
+        story.summary += &format!(" {}", note.what);
     }
+    match waits_for {
+        Some(advice) if story.is_member => story.advice = advice,
+        Some(advice) => story.advice.extend(advice),
+        None => {}
+    }
+    super::commands::tell(&app.archive, &mut story.story, |it| it.member.as_ref() == Some(&name));
+    if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
+        story.advice.push("A job has this name too: add --role to see it.".into());
+    }
+    if !former.is_empty() {
+        story.advice.push(format!("Other members had this address before: {former}."));
+    }
+    if name == now.me && status.members.len() > 1 && !now.is_cut_off {
+        story.advice.push(format!("Only other members see when {name} is quiet: ask on another host."));
+    }
+    Ok(story)
+}
+
+fn never_seen(me: &str, name: &str) -> Problem {
+    let step = if name.parse::<SocketAddr>().is_ok() {
+        "try the address without its port"
+    } else {
+        "check the name"
+    };
+    Problem::not_found(format!(
+        "{me} has never seen a member {name:?}: {step}, or ask on a host whose member has run for longer"
+    ))
+}
+
+/// Returns the story of the service `name`, unless a job has that name. `gms why` asks for the job next.
+async fn service_story(app: &App, name: &str) -> Result<Option<Story>, Problem> {
+    let local = app.present_state().await?;
+    let is_job = local.status.view.as_ref().is_some_and(|view| view.is_job(name));
+    if is_job || !app.archive.job(name).is_empty() {
+        return Ok(None);
+    }
+    let Some(summary) = whereabouts(&local.view.members, name) else { return Ok(None) };
+    let me = local.view.me;
+    let mut story = Story::default();
+    story.member = name.into();
+    story.summary = summary;
+    if local.status.is_stale() {
+        story.summary +=
+            &format!(" That may be outdated, because {me} has no contact with a majority of the voters.");
+    }
+    story.advice.push("gms why HOST has more about each host.".into());
+    (story.story, story.since) = app.archive.service_story(name);
+    story.asked = me;
+    Ok(Some(story))
 }
 
 /// Returns the members that an address stands for: the present one, and then former ones, the latest first.

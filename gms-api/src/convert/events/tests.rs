@@ -202,3 +202,36 @@ fn durations_are_whole_milliseconds_where_they_are_whole() {
     assert_eq!(millis(Duration::from_millis(250)), json!(250));
     assert_eq!(millis(Duration::from_micros(62_500)), json!(62.5));
 }
+
+#[test]
+fn a_change_of_a_service_is_told_by_its_name() {
+    let record = |tags: &str| {
+        let mut member = crate::testing::alone().me;
+        let pairs = tags.split(',').filter_map(|tag| tag.split_once('='));
+        member.tags = pairs.map(|(key, value)| (key.into(), value.into())).collect();
+        member
+    };
+    let old = record("service=db,gms.health=passing,gms.services=web:80:p- redis:6379:p-");
+    let told = |own: &str, services: &str| {
+        let change = tag_change(&old, &record(&format!("service=db,{own},gms.services={services}"))).unwrap();
+        assert!(change.services.iter().all(|it| !matches!(it.change, crate::ServiceChangeKind::Unknown(_))));
+        change.to_string()
+    };
+    for (services, expected) in [
+        ("web:80:p- redis:6379:f-", "redis on m1 fails its health check"),
+        (
+            "web:80:fd redis:6379:p-",
+            "web on m1 drains, so it gets no requests; web on m1 is down during its drain",
+        ),
+        ("web:81:u- redis:6379:p-", "web on m1 has another port"),
+        ("web:80:p- mail::u-", "m1 has added the service mail; m1 has removed the service redis"),
+        ("redis:6379:p- web:80:p-", ""),
+    ] {
+        assert_eq!(told("gms.health=passing", services), expected);
+    }
+    assert_eq!(
+        told("gms.health=failing", "web:80:f- redis:6379:p-"),
+        "db on m1 fails its health check; web on m1 fails its health check"
+    );
+    assert_eq!(told("zone=a", "web:80:p- redis:6379:p-"), "m1 now has the tags service=db zone=a");
+}

@@ -8,8 +8,8 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
 use crate::render::{
-    Tone, as_heard, drop_unused_tags, event_tone, fitted, grade_word, member_tone, silence_cell, status_cell,
-    tags_cell, top_rows,
+    Layout, Tone, as_heard, drop_unused, event_tone, fitted, grade_word, member_tone, services_cell,
+    silence_cell, status_cell, tags_cell, top_rows,
 };
 
 /// Lines of each list that are shown before the chosen one gets the rest: its title, two rows and a gap.
@@ -33,7 +33,7 @@ Each member watches the next, and the last one the first. SILENT is the time
 since the member was last heard. LOSS shows packets lost from it and to it.
 
 Events are in UTC, the newest first. `gms events` prints them with their dates.
-`gms why NAME` tells what happened to a job or a member.";
+`gms why NAME` tells what happened to a job, a member or a service.";
 
 /// A line and how it sounds.
 type Row = (String, Tone);
@@ -133,6 +133,9 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
     let asked = format!("asked {} at {}", health.asked, screen.at);
     // The headline has counted the voters, and a second count by another measure would seem to contradict it.
     let voters = if health.health == Grade::NoMajority { asked } else { format!("{contact}; {asked}") };
+    if let Some(summary) = &diagnosis.services {
+        rows.extend(wrapped(&format!("services {summary}"), width, "  ", Tone::Plain));
+    }
     rows.extend([cluster, voters, String::new()].map(|line| (line, Tone::Plain)));
     rows
 }
@@ -159,7 +162,7 @@ fn members(view: &View, width: usize) -> Vec<Row> {
     let members = as_heard(view, &view.members);
     let percent = |loss: f64| format!("{:.0}%", loss * 100.0);
     let mut cells = vec![
-        ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES", "TAGS"]
+        ["MEMBER", "STATUS", "DUTY", "VOTER", "SILENT", "RTT", "LOSS IN/OUT", "WATCHES", "SERVICES", "TAGS"]
             .map(String::from),
     ];
     cells.extend(members.iter().map(|member| {
@@ -173,11 +176,12 @@ fn members(view: &View, width: usize) -> Vec<Row> {
             member.rtt_us.map_or_else(|| "-".into(), gms_text::micros),
             format!("{} / {}", percent(member.loss_in), percent(member.loss_out)),
             watched.map_or_else(|| "-".into(), |it| short(&it.name)),
+            services_cell(member, Layout::Terminal),
             tags_cell(member),
         ]
     }));
     let tones = members.iter().map(member_tone);
-    drop_unused_tags(&mut cells);
+    drop_unused(&mut cells, &members);
     // The two columns are those before each row.
     fitted(&cells, width.saturating_sub(2), &SPARE_HEADINGS)
         .into_iter()

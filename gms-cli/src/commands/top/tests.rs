@@ -121,6 +121,19 @@ fn without_jobs_the_members_come_first() {
 }
 
 #[test]
+fn services_are_counted_and_listed() {
+    let mut host = member("a", "b", "alive");
+    host["tags"] = json!({ "gms.services": "web:80:p- redis::f-" });
+    host["services"] =
+        json!([{ "name": "web", "state": "serving" }, { "name": "redis", "state": "failing" }]);
+    let mut state = state(&[host]);
+    state.health.diagnosis.get_or_insert_default().services = Some("redis 0 of 1, web 1 of 1".into());
+    let shown = drawn(&mut Screen::new("127.0.0.1:7780".into(), state, false), 80, 24).join("\n");
+    assert!(shown.contains("\nservices redis 0 of 1, web 1 of 1\n"), "{shown}");
+    assert!(shown.contains("  redis(failing),web") && !shown.contains("gms.services"), "{shown}");
+}
+
+#[test]
 fn without_a_majority_voters_are_counted_once() {
     let mut screen = troubled();
     screen.state.health.health = gms_api::Grade::NoMajority;

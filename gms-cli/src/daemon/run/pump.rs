@@ -164,8 +164,7 @@ fn sentence(event: &Event, has_program: bool) -> Option<String> {
     match &mut kind {
         EventKind::ViewInstalled { changes, .. } => {
             // The library logs drains, under the target `gms::drain`.
-            changes.drained.clear();
-            changes.undrained.clear();
+            changes.drop_drains();
             if has_program {
                 changes.jobs.retain(|job| {
                     !matches!(job.change, JobChangeKind::RunFailed | JobChangeKind::RunRetries)

@@ -67,6 +67,7 @@ async function refresh() {
       for (const member of view.members) member.status = "unknown";
       draw();
     }
+    showServices(null);
     judge("gone", "This member does not answer.", `Look at its log, or open this page at another member. (${error.message})`);
   }
   asking = false;
@@ -125,7 +126,13 @@ function statusText(member) {
   if (member.status === "quiet" && member.bad_link) return "bad link";
   return member.status === "alive" && member.drains ? "draining" : member.status;
 }
-const tagsOf = (member) => Object.entries(member.tags).map((tag) => tag.join("="));
+// Named services travel in reserved tags, and have their own column.
+const tagsOf = (member) => Object.entries(member.tags).filter(([key]) => !/^gms\.services(\.|$)/.test(key)).map((tag) => tag.join("="));
+const servicesOf = (member) => member.services ?? [];
+const serviceText = ({ name, state }) => (state === "serving" ? name : `${name} (${state})`);
+const isTroubled = ({ state }) => ["failing", "quiet"].includes(state);
+const serviceMark = (service) => node("span", { class: `tag ${isTroubled(service) ? "doubt" : ""}`, title: service.addr }, serviceText(service));
+const needsAttention = (member) => member.status !== "alive" || servicesOf(member).some(isTroubled);
 const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
 
 const adviceOf = ({ details, next }) => [...details, `Next: ${next}.`].join(" ");
@@ -150,14 +157,20 @@ function withQuiet(headline, quiet) {
   return `${headline} ${named.join(", ")}${more} ${quiet.length === 1 ? "is" : "are"} quiet.`;
 }
 
-function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host } }) {
+function showServices(summary) {
+  $("services").hidden = !summary;
+  $("services").textContent = summary ? `Services: ${summary}.` : "";
+}
+
+function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host, services } }) {
+  showServices(services);
   const quiet = view.members.filter(({ status }) => status === "quiet").map(({ name }) => name).sort();
   if (worst) {
     const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
     return judge(tone, withQuiet(`${word}: ${headline}`, quiet), adviceOf(worst), others.map(causeLine));
   }
   // These don't harm the cluster, so status stays healthy. But a green page would hide them.
-  const hasTrouble = quiet.length || view.members.some(({ service }) => ["failing", "quiet"].includes(service));
+  const hasTrouble = quiet.length || view.members.some((member) => [{ state: member.service }, ...servicesOf(member)].some(isTroubled));
   judge(hasTrouble ? "doubt" : "alive", quiet.length ? withQuiet(`${headline}.`, quiet) : `Healthy: ${headline}.`, "", [
     ...one_host.map((phrase) => `One host: ${phrase}.`),
     // These two pass by themselves.
@@ -254,15 +267,18 @@ function arrow(from, to, member, r) {
 
 function drawMembers() {
   const wanted = $("filter").value.trim().toLowerCase();
-  const text = (member) => [member.name, member.addr, member.seed && "voter", view.voters ? "" : member.seed, member.status, statusText(member), ...tagsOf(member)].join(" ").toLowerCase();
+  const text = (member) => [member.name, member.addr, member.seed && "voter", view.voters ? "" : member.seed, member.status, statusText(member), ...servicesOf(member).map(serviceText), ...tagsOf(member)].join(" ").toLowerCase();
   const rows = view.members.filter((member) => text(member).includes(wanted));
   // Whoever needs attention comes first.
-  rows.sort((one, other) => (one.status === "alive") - (other.status === "alive"));
+  rows.sort((one, other) => needsAttention(other) - needsAttention(one));
+  const hasServices = view.members.some((member) => servicesOf(member).length);
+  $("services-heading").hidden = !hasServices;
   const focused = document.activeElement?.dataset?.member;
   $("members").replaceChildren(...rows.slice(0, ROWS_MAX).map((member) =>
     node("tr", {},
       node("td", {}, node("button", { "data-member": member.name, "aria-pressed": member.name === chosen, onclick: () => choose(member.name) }, member.name)),
       node("td", { class: toneOf(member) }, statusText(member)),
+      hasServices ? node("td", { class: "wrap" }, ...servicesOf(member).map(serviceMark)) : null,
       node("td", { class: "wrap" }, ...tagsOf(member).map((tag) => node("span", { class: "tag", title: tag }, tag))),
       node("td", {}, member.addr),
       ...[isTimed(member) ? ms(member.silent_for_ms) : "", member.rtt_us === null ? "" : `${(member.rtt_us / 1000).toFixed(1)} ms`, `${percent(member.loss_in)} / ${percent(member.loss_out)}`]
@@ -317,6 +333,7 @@ function drawChosen() {
     Coordinator: member.role === "coordinator" ? "yes" : "no", Voter: member.seed ? "yes" : "no",
     ...(member.seed && !view.voters && { "Votes as": member.seed }),
     "Watched by": member.watched_by ?? "nobody",
+    ...(member.services && { Services: member.services.map(serviceText).join(", ") }),
     Tags: tagsOf(member).join(", ") || "none" } : {};
   const told = story?.member === chosen ? story : null;
   const text = JSON.stringify([facts, told]);
@@ -334,7 +351,7 @@ function happened(event) {
     const hows = isReturn ? ["left", "crashed", "expelled"] : ["joined", "left", "crashed", "expelled", "gone"];
     const hasMembers = hows.some((how) => event[how]?.length);
     const hasJobs = event.jobs?.some((job) => !["run_started", "run_succeeded"].includes(job.change) && !isCrontab(job));
-    const hasChecks = event.retagged?.some((change) => "check_passes" in change);
+    const hasChecks = event.retagged?.some((change) => "check_passes" in change || "services" in change);
     const hasDrains = event.drained?.length || event.undrained?.length;
     // Each run and each lock takes two views or more, which would push out all other events.
     if (!hasMembers && !hasJobs && !hasChecks && !hasDrains) return;

@@ -1,0 +1,134 @@
+//! What `gms why` says about services: those of one member, or one service on all its members.
+//!
+//! The stored views already have each change of a named service. Each member's story keeps its latest ones, so they
+//! need no file of their own.
+
+use std::sync::PoisonError;
+
+use gms_api::{PastView, ServiceChange, ServiceChangeKind};
+use gms_core::internal::Service;
+use jiff::Timestamp;
+
+use super::{Now, Words};
+use crate::archive::line::Line;
+use crate::archive::{Archive, Memory, push};
+
+/// How many changes of its services each member keeps, and how many the story of a service has.
+const CHANGES_MAX: usize = 32;
+
+/// A change of a service, and when this member saw it.
+pub(in crate::archive) type PastChange = (Timestamp, ServiceChange);
+
+impl Memory {
+    pub(in crate::archive) fn take_service_changes(&mut self, view: &PastView) {
+        for member in view.changes.retagged.iter().filter(|it| !it.services.is_empty()) {
+            let Ok(at) = view.at.parse::<Timestamp>() else { return };
+            let story = self.story(&member.member);
+            member
+                .services
+                .iter()
+                .for_each(|change| push(&mut story.services, &(at, change.clone()), CHANGES_MAX));
+        }
+    }
+
+    /// Returns when `name` last came or went.
+    fn last_move(&self, name: &str) -> Option<Timestamp> {
+        self.members.get(name)?.changes.back()?.brief.at.parse().ok()
+    }
+}
+
+/// Returns the timeline of the services of the member `name`.
+pub(in crate::archive) fn lines(memory: &Memory, name: &str) -> Vec<Line> {
+    let changes = memory.members.get(name).into_iter().flat_map(|story| &story.services);
+    changes.map(|change| line(name, change)).collect()
+}
+
+fn line(member: &str, (at, change): &PastChange) -> Line {
+    Line::new(*at, format!("{}.", change.sentence(member)))
+}
+
+impl Archive {
+    /// Returns the latest changes of one service on all members, oldest first, and when the memory begins.
+    pub(crate) fn service_story(&self, service: &str) -> (Vec<gms_api::StoryLine>, String) {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = Vec::new();
+        for (member, story) in &memory.members {
+            let changes = story.services.iter().filter(|(_, it)| it.service == service);
+            lines.extend(changes.map(|change| line(member, change)));
+        }
+        lines.sort_by_key(|line| line.at);
+        let older = lines.len().saturating_sub(CHANGES_MAX);
+        (lines.into_iter().skip(older).map(Into::into).collect(), memory.since.clone())
+    }
+}
+
+/// Says what a member serves, if nothing stands against the member itself.
+pub(super) fn serves(name: &str, now: Now<'_>) -> String {
+    if now.named_services.is_empty() {
+        return format!("{name} serves.");
+    }
+    let served = Vec::from_iter(now.short_form.into_iter().chain(serving(now)));
+    if served.is_empty() {
+        return format!("{name} serves none of its services.");
+    }
+    format!("{name} serves {}.", served.join(", "))
+}
+
+fn serving(now: Now<'_>) -> impl Iterator<Item = &str> {
+    now.named_services.iter().filter(|(_, state)| *state == Service::Serving).map(|(name, _)| name.as_str())
+}
+
+/// Adds why the named services of the member `name` don't serve, unless its own state takes all of them out.
+pub(super) fn add_reasons(memory: &Memory, name: &str, now: Now<'_>, words: &mut Words) {
+    let served = Vec::from_iter(serving(now));
+    match now.service {
+        Some(Service::Serving) => {}
+        // The member's own check concerns no named service.
+        Some(Service::Failing | Service::Unchecked) if served.is_empty() => {}
+        Some(Service::Failing | Service::Unchecked) => {
+            words.text += &format!(" It still serves {}.", served.join(", "));
+        }
+        _ => return,
+    }
+    for (service, state) in now.named_services {
+        let (what, start, advice) = match state {
+            Service::Draining => {
+                let advice = format!("To end the drain, run gms undrain {service} on {name}.");
+                ("it has been draining", Some(ServiceChangeKind::Drained), Some(advice))
+            }
+            Service::Failing => {
+                ("its health check has failed", Some(ServiceChangeKind::Failing), Some(look_at_output(name)))
+            }
+            Service::Unchecked => ("its health check has had no result", None, None),
+            Service::Serving | Service::Leaving | Service::Quiet => continue,
+        };
+        let since = start.and_then(|start| since(memory, name, service, &start, now.me));
+        let lasting = since.map_or_default(|at| format!(" for {}", now.since(at.as_microsecond())));
+        words.text += &format!(" It does not serve {service}: {what}{lasting}.");
+        if let Some(advice) = advice.filter(|it| !words.advice.contains(it)) {
+            words.advice.push(advice);
+        }
+    }
+}
+
+pub(super) fn look_at_output(name: &str) -> String {
+    format!("The log of {name} has the check's output.")
+}
+
+/// Returns when the present drain or failure began with the change `start`, if the member `me` has seen that.
+fn since(
+    memory: &Memory,
+    name: &str,
+    service: &str,
+    start: &ServiceChangeKind,
+    me: &str,
+) -> Option<Timestamp> {
+    use ServiceChangeKind::{DownInDrain, Drained, Passing};
+    // A check's results don't interrupt a drain.
+    let is_aside = |change: &ServiceChangeKind| *start == Drained && matches!(change, DownInDrain | Passing);
+    let changes = &memory.members.get(name)?.services;
+    let (at, last) = changes.iter().rfind(|(_, it)| it.service == service && !is_aside(&it.change))?;
+    // While either member was away, changes went unseen.
+    let is_unbroken = [name, me].iter().all(|it| memory.last_move(it).is_none_or(|moved| moved <= *at));
+    (last.change == *start && is_unbroken).then_some(*at)
+}
