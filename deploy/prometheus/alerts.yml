@@ -166,17 +166,35 @@ groups:
           summary: Members of cluster {{ $labels.cluster }} have different views
           description: A member can't catch up. Compare `gms view` at the members.
 
+      - alert: GmsServiceDown
+        # A service that is only drained or starting has no failing member.
+        expr: >
+          max by (cluster, service) (gms_service_serving) == 0
+          and max by (cluster, service) (gms_service_failing) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service }} serves nowhere in cluster {{ $labels.cluster }}"
+          description: Its health check fails. Run `gms status`, which names the hosts.
+
       - alert: GmsNotServing
         # A member that is cut off has old results.
         expr: >
           max by (cluster, state)
           (gms_services{state=~"failing|unchecked|quiet"} and ignoring (state) gms_ready == 1) > 0
+          or label_replace(max by (cluster) (gms_service_failing) > 0, "state", "failing", "", "")
         for: 5m
         labels: { severity: warning }
         annotations:
           # The names come from a query, because routes and silences match on the labels.
           summary: >-
             Members of cluster {{ $labels.cluster }} are {{ $labels.state }}
+            {{- if eq $labels.state "failing" }}
+            {{- $services := printf "max by (service) (gms_service_failing{cluster=%q}) > 0" $labels.cluster | query }}
+            {{- range $i, $it := sortByLabel "service" $services }}
+            {{- if $i }}, {{ else }}; services: {{ end }}{{ $it.Labels.service }}
+            {{- end }}
+            {{- end }}
             {{- $out := printf "gms_out_of_service{cluster=%q} == 1" $labels.cluster }}
             {{- $peers := printf "max by (peer) (%s and ignoring (peer) gms_ready == 1)" $out | query }}
             {{- range $i, $it := sortByLabel "peer" $peers }}

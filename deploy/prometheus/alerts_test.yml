@@ -419,3 +419,35 @@ tests:
             exp_annotations:
               summary: flaps keeps going out of service in cluster orders
               description: Run `gms why flaps`, which lists each absence and its cause.
+
+  - name: alerts name the service that is down or fails somewhere, but none that is drained
+    interval: 1m
+    input_series:
+      - { series: 'gms_ready{cluster="orders",member="a"}', values: 1x10 }
+      # The members themselves serve.
+      - { series: 'gms_services{cluster="orders",member="a",state="failing"}', values: 0x10 }
+      - { series: 'gms_out_of_service{cluster="orders",member="a",peer="h2"}', values: 0 1x9 }
+      - { series: 'gms_service_serving{cluster="orders",member="a",service="redis"}', values: 5 0x9 }
+      - { series: 'gms_service_failing{cluster="orders",member="a",service="redis"}', values: 0 5x9 }
+      - { series: 'gms_service_serving{cluster="orders",member="a",service="web"}', values: 5 4x9 }
+      - { series: 'gms_service_failing{cluster="orders",member="a",service="web"}', values: 0 1x9 }
+      - { series: 'gms_ready{cluster="shop",member="a"}', values: 1x10 }
+      - { series: 'gms_service_serving{cluster="shop",member="a",service="drained"}', values: 0x10 }
+      - { series: 'gms_service_failing{cluster="shop",member="a",service="drained"}', values: 0x10 }
+    alert_rule_test:
+      - { alertname: GmsServiceDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: GmsServiceDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, service: redis, severity: critical }
+            exp_annotations:
+              summary: redis serves nowhere in cluster orders
+              description: Its health check fails. Run `gms status`, which names the hosts.
+      - { alertname: GmsNotServing, eval_time: 4m, exp_alerts: [] }
+      - alertname: GmsNotServing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: orders, state: failing, severity: warning }
+            exp_annotations:
+              summary: "Members of cluster orders are failing; services: redis, web; out of service: h2"
+              description: "`gms members` names them, and `gms why MEMBER` says what to do."
