@@ -43,6 +43,14 @@ impl Expression {
         })
     }
 
+    /// Whether it names hours or days, but not their zone.
+    pub(crate) fn needs_zone(&self) -> bool {
+        match self {
+            Self::Cron(cron, None) => cron.to_string().split_whitespace().skip(1).any(|field| field != "*"),
+            Self::Cron(_, Some(_)) | Self::Every(_) => false,
+        }
+    }
+
     fn without_zone(text: &str) -> Result<Self, String> {
         if let Some(period) = text.trim().strip_prefix("@every") {
             return Self::every(period.trim());
@@ -127,7 +135,7 @@ pub(crate) fn months(text: &str) -> Option<String> {
         .then(|| format!("the M in {time:?} means months: write m for minutes, or spell out months"))
 }
 
-/// Returns a warning if a step is longer than its field, as in `*/90`. It then matches only the field's first value.
+/// Returns a sentence if a step is longer than its field, as in `*/90`. It then matches only the field's first value.
 pub(crate) fn step_doubt(text: &str) -> Option<String> {
     // For each field: how many values it has, and its unit in `@every`.
     let limits = [(60, "m"), (24, "h"), (31, "d"), (12, "months"), (7, "d")];
@@ -135,7 +143,8 @@ pub(crate) fn step_doubt(text: &str) -> Option<String> {
         let steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u32>().ok());
         let step = steps.max().filter(|step| *step > most)?;
         Some(format!(
-            "a step counts within its field, so {field} matches only the first {name}: write \"@every {step}{unit}\""
+            "a step counts within its field, so {field} matches only the first {name}: write \"@every {step}{unit}\", \
+             or that {name} if you mean it"
         ))
     })
 }

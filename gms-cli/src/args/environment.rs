@@ -50,22 +50,32 @@ pub(super) fn is_set(variable: impl AsRef<OsStr>) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 
-/// Warnings about variables that look like a setting with a typing mistake. A misspelt schedule runs its job at once.
-pub(super) fn misspelt(command: &Command) -> Vec<String> {
-    // For a Service `gms-http`, Kubernetes gives every pod `GMS_HTTP_PORT=tcp://10.96.0.7:7780`.
-    let is_service_link = |name: &OsStr, value: &OsStr| {
-        name.to_string_lossy().ends_with("_PORT") && value.to_string_lossy().contains("://")
-    };
+/// Finds a variable that looks like a setting of the chosen command, with a typing mistake. Returns the error.
+///
+/// A job with a misspelt schedule would run without pause.
+pub(super) fn misspelt(root: &Command, args: &[OsString]) -> Option<String> {
+    let chosen = root.find_subcommand(args.get(1)?)?;
+    // `gms config` looks at the settings of the other commands.
+    let used = variables(if chosen.get_name() == "config" { root } else { chosen });
     let names = std::env::vars_os()
-        .filter(|(name, value)| !value.is_empty() && !is_service_link(name, value))
+        .filter(|(_, value)| !value.is_empty())
         .filter_map(|(name, _)| name.into_string().ok());
-    names.filter(|name| name.starts_with("GMS_")).filter_map(|name| near_miss(command, &name)).collect()
+    names
+        .filter(|name| name.starts_with("GMS_"))
+        .find(|name| meant(root, name).is_some_and(|meant| used.contains(&meant)))
+        .and_then(|name| near_miss(root, &name))
 }
 
 /// Says which setting a variable that is none looks like.
 pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
+    let meant = meant(command, name)?;
+    Some(format!("{} is no setting: did you mean {meant}? Rename or unset it", gms_text::escape(name)))
+}
+
+fn meant<'a>(command: &'a Command, name: &str) -> Option<&'a str> {
     let known = variables(command);
-    if known.contains(&name) {
+    // Scripts have their own `GMS_HTTP_PORT`, and Kubernetes gives it to every pod for a Service `gms-http`.
+    if known.contains(&name) || name.ends_with("_PORT") {
         return None;
     }
     // Only this name is recognized without its prefix.
@@ -78,8 +88,7 @@ pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
         upper.chars().count().abs_diff(known.len()) <= edits
             && strsim::damerau_levenshtein(&upper, known) <= edits
     };
-    let meant = known.iter().find(is_near)?;
-    Some(format!("{name} is no setting, and has no effect: did you mean {meant}?"))
+    known.iter().find(is_near).copied()
 }
 
 fn variables(command: &Command) -> Vec<&str> {

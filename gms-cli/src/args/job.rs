@@ -17,7 +17,7 @@ pub(crate) struct ScheduleArgs {
     ///
     /// Write the five fields of a crontab, @hourly, @daily, @weekly, @monthly, @yearly or "@every 10s".
     /// Give all hosts the same schedule. One of them runs each scheduled time.
-    #[arg(long, env = "GMS_SCHEDULE", value_name = "WHEN", value_parser = Expression::parse, help_heading = None)]
+    #[arg(long, env = "GMS_SCHEDULE", value_name = "WHEN", value_parser = expression, help_heading = None)]
     pub(crate) schedule: Option<Expression>,
     /// Time zone of the schedule, such as Europe/Berlin
     #[arg(long, env = "GMS_TIME_ZONE", value_name = "ZONE", default_value = "UTC", value_parser = schedule::time_zone, hide_short_help = true)]
@@ -140,6 +140,12 @@ impl MemberHealthArgs {
         };
         Some((self.member_health_cmd.clone()?, settings))
     }
+}
+
+/// Parses `--schedule`. Only a crontab may have a step such as `*/90`, because cron runs that.
+fn expression(text: &str) -> Result<Expression, String> {
+    let expression = Expression::parse(text)?;
+    schedule::step_doubt(schedule::split_zone(text).1).map_or(Ok(expression), Err)
 }
 
 pub(super) fn shell_command(text: &str) -> Result<String, String> {

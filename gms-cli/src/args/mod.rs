@@ -3,10 +3,10 @@
 mod checks;
 mod client;
 mod config;
+pub(crate) mod conflicts;
 mod cron;
 mod demo;
 mod diagram;
-pub(crate) mod doubts;
 pub(crate) mod environment;
 mod habits;
 mod job;
@@ -77,7 +77,7 @@ impl Cli {
     pub(crate) fn read() -> Result<Self, Misread> {
         let args: Vec<_> = std::env::args_os().collect();
         let command = Self::command();
-        let misspelt = environment::misspelt(&command);
+        let misspelt = environment::misspelt(&command, &args);
         let command = environment::without_empty_variables(polished(only_chosen(command, &args)));
         let (command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
         let mut command = short_names::for_chosen(command, &args, &settings);
@@ -86,22 +86,18 @@ impl Cli {
             .map_err(|error| lists::suggest_quotes(error, &args))
             .map_err(|error| habits::suggest(error, &command, &args))
             .map_err(|error| Misread::Args(environment::blame_usage(error, &command)))?;
-        if let Some((_, why)) = environment::retired(|name| std::env::var_os(name)) {
+        let retired = environment::retired(|name| std::env::var_os(name)).map(|(_, why)| why);
+        if let Some(why) = retired.or(misspelt) {
             return Err(Misread::Args(clap::Error::raw(clap::error::ErrorKind::InvalidValue, why + "\n")));
         }
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
+        conflicts::refuse(&settings, &matches).map_err(|why| Misread::File(Failure::usage(why)))?;
         wrapper::refuse_check(&matches).map_err(Misread::File)?;
         if is_default(&matches, "at") {
             crate::package::allow_socket();
         }
         let has_default_timeout = is_default(&matches, "timeout");
-        let mut warnings = settings.mistakes.clone();
-        if let Some(("run" | "doctor", matches)) = matches.subcommand() {
-            warnings.extend(doubts::of_member(&settings, matches));
-        }
-        warnings.extend(misspelt);
-        warnings.extend(doubts::of_flags(&command, &matches));
-        warnings.extend(timeout::doubt(&matches));
+        let mut warnings = Vec::from_iter(timeout::doubt(&matches));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));

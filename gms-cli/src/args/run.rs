@@ -257,7 +257,7 @@ pub(crate) struct MemberArgs {
     ///
     /// You vouch that each DNS answer lists all running replicas, and is at most this old. Otherwise two
     /// clusters may act.
-    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", default_value = "off", value_parser = values::or_off(values::duration), hide_short_help = true)]
+    #[arg(long, env = "GMS_TRUST_DNS", value_name = "LAG", default_value = "off", value_parser = values::or_off(values::dns_lag), hide_short_help = true)]
     pub(crate) trust_dns: OrOff,
     /// When two clusters of replicas that meet become one [default: auto, or always with --members-only]
     ///
@@ -296,14 +296,14 @@ pub(crate) struct MemberArgs {
     ///
     /// Use it on machines without a battery clock. Tokens then keep growing even if all members restart
     /// with their clocks set back.
-    #[arg(long, env = "GMS_TOKEN_FILE", value_name = "FILE", hide_short_help = true)]
+    #[arg(long, env = "GMS_TOKEN_FILE", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::new_file), hide_short_help = true)]
     pub(crate) token_file: Option<PathBuf>,
     /// Directory that keeps the cluster's voter list, timing, tokens and schedules
     ///
     /// The list in it wins over `--join`, so `gms seeds set` needs no restarts. Give each member its own,
     /// on a disk that outlasts a reboot. Without it, a member keeps a part of this below
     /// `$XDG_STATE_HOME/gms`, if it can.
-    #[arg(long, env = "GMS_STATE_DIR", value_name = "DIR", hide_short_help = true)]
+    #[arg(long, env = "GMS_STATE_DIR", value_name = "DIR", value_parser = PathBufValueParser::new().try_map(values::new_folder), hide_short_help = true)]
     pub(crate) state_dir: Option<PathBuf>,
     /// Sync each scheduled run to disk, so that schedules survive a restart of all hosts
     ///
@@ -380,13 +380,13 @@ pub(crate) struct OutsideArgs {
     #[arg(long, env = "GMS_WITH_QUIET", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) with_quiet: bool,
     /// Write every protocol message to this file, as JSON lines
-    #[arg(long, env = "GMS_TRACE", value_name = "FILE", hide_short_help = true)]
+    #[arg(long, env = "GMS_TRACE", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::new_file), hide_short_help = true)]
     pub(crate) trace: Option<PathBuf>,
     /// File that keeps the past, for `gms why` and `gms history` after a restart
     ///
     /// Without it, a member only knows what happened since it started. The file and FILE.old together stay
     /// below 17 MB. So do FILE.absences.gms and its older part.
-    #[arg(long, env = "GMS_HISTORY_FILE", value_name = "FILE", hide_short_help = true)]
+    #[arg(long, env = "GMS_HISTORY_FILE", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::new_file), hide_short_help = true)]
     pub(crate) history_file: Option<PathBuf>,
     /// Tell systemd that the service is ready as soon as its ports are open
     ///
@@ -399,11 +399,11 @@ pub(crate) struct OutsideArgs {
 }
 
 /// Takes the socket also as `--at` spells it.
-fn socket_path(path: PathBuf) -> Result<PathBuf, &'static str> {
+fn socket_path(path: PathBuf) -> Result<PathBuf, String> {
     match path.as_os_str().as_bytes().strip_prefix(b"unix:") {
-        Some([]) => Err("the path is missing: write one such as /run/gms/gms.sock"),
+        Some([]) => Err("the path is missing: write one such as /run/gms/gms.sock".into()),
         Some(rest) => Ok(OsStr::from_bytes(rest).into()),
-        None => Ok(path),
+        None => values::new_file(path),
     }
 }
 

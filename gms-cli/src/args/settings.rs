@@ -32,8 +32,6 @@ pub(crate) struct Settings {
     values: BTreeMap<String, Vec<String>>,
     /// The file of each value that a service's variable sets, or the name of this process's variable.
     origins: BTreeMap<String, PathBuf>,
-    /// What can't be meant that way. Releases started with such files, so a member only warns.
-    pub(crate) mistakes: Vec<String>,
 }
 
 impl Settings {
@@ -59,10 +57,8 @@ impl Settings {
     fn read_from(opened: File, file: &Path) -> Result<Self, Failure> {
         let name = file.display();
         let text = gms_text::read_from(opened, limits::TEXT).map_err(|error| unreadable(file, &error))?;
-        let mut settings = Self::parse(&text)
-            .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))?;
-        settings.mistakes.iter_mut().for_each(|mistake| *mistake = format!("{name}, {}", excerpt(mistake)));
-        Ok(settings)
+        Self::parse(&text)
+            .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))
     }
 
     /// Reads the package's file, and the variables of its service, which win.
@@ -121,7 +117,9 @@ impl Settings {
             let at = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
             let is_named = |arg: &&Arg| arg.get_env().is_some_and(|it| *it == *name);
             let Some(arg) = known(&all).find(is_named) else {
-                settings.mistakes.extend(super::environment::near_miss(&all, &name).map(|wrong| at(&wrong)));
+                if let Some(wrong) = super::environment::near_miss(&all, &name) {
+                    return Err(Failure::usage(at(&wrong)));
+                }
                 continue;
             };
             let (flag, values) = (arg.get_long().unwrap_or_default(), vec![value]);
@@ -168,19 +166,10 @@ impl Settings {
             };
             check(arg, &values).map_err(|wrong| (line, wrong))?;
             if let Some(kind) = wrong_kind(arg, &value) {
-                // `true` would always pass, and a list would be joined with commas.
-                if is_check(arg) && (value.is_bool() || values.len() > 1) {
-                    return Err((line, format!("{key} is {kind}: write one shell command in quotes")));
-                }
-                let read = values.join(",");
-                settings.mistakes.push(format!(
-                    "line {line}: {key} is {kind}, and is read as {read:?}: write one value in quotes"
-                ));
+                return Err((line, format!("{key} is {kind}: write one text in quotes")));
             }
             if settings.values.insert(flag.clone(), values).is_some() {
-                settings.mistakes.push(format!(
-                    "line {line}: {key} overrides {flag}, which is the same setting: remove one"
-                ));
+                return Err((line, format!("{key} and {flag} are the same setting: remove one")));
             }
         }
         Ok(settings)
@@ -234,24 +223,11 @@ pub(crate) fn all_flags() -> Command {
     })
 }
 
-/// Settings that have no effect. clap refuses them on the command line, but not in a file.
-pub(crate) fn without_effect(args: &RunArgs) -> Vec<String> {
-    let tls = [&args.quic.tls_cert, &args.quic.tls_key, &args.quic.tls_ca].into_iter().flatten().count();
-    let rules = [
-        (
-            matches!(tls, 1 | 2),
-            "certificates are not checked unless tls_cert, tls_key and tls_ca are all set: add the rest",
-        ),
-        (
-            args.outside.http_cert.is_some() != args.outside.http_key.is_some(),
-            "HTTPS is off unless http_cert and http_key are both set: add the other",
-        ),
-        (
-            args.insecure && (args.key.is_some() || tls == 3),
-            "insecure has no effect beside a key or certificates: remove it",
-        ),
-    ];
-    rules.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+/// Says if `insecure` has no effect. clap refuses that on the command line, but not in a file.
+pub(crate) fn without_effect(args: &RunArgs) -> Option<String> {
+    let has_credentials = args.key.is_some() || args.quic.tls_cert.is_some();
+    (args.insecure && has_credentials)
+        .then(|| "insecure has no effect beside a key or certificates: remove it".into())
 }
 
 fn line_at(text: &str, offset: usize) -> usize {
@@ -290,7 +266,10 @@ fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
     let is_list = matches!(arg.get_action(), ArgAction::Append)
         || arg.get_long().is_some_and(|flag| LISTS_IN_ONE_VALUE.contains(&flag));
     match value {
-        Value::Array(_) if !is_list => Some("a list"),
+        Value::Array(items) if !is_list => match &items[..] {
+            [only] => wrong_kind(arg, only),
+            _ => Some("a list"),
+        },
         Value::Boolean(false) if arg.get_value_parser().type_id() == TypeId::of::<OrOff>() => None,
         Value::Boolean(false) if arg.get_possible_values().iter().any(|it| it.matches("false", false)) => {
             None

@@ -49,6 +49,6 @@ pub(crate) fn fall_back(
     })
 }
 
-fn variable(flag: &str) -> String {
+pub(super) fn variable(flag: &str) -> String {
     format!("GMS_{}", flag.replace('-', "_").to_uppercase())
 }

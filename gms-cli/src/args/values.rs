@@ -1,6 +1,7 @@
 //! Values of flags: addresses, durations and tags, each with a sentence that says what is wrong with a bad one.
 
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -50,6 +51,29 @@ pub(super) fn or_off(
     parse: fn(&str) -> Result<Duration, String>,
 ) -> impl Fn(&str) -> Result<OrOff, String> + Clone {
     move |text| if is_off(text) { Ok(None) } else { parse(text).map(Some) }
+}
+
+/// Parses how far DNS may lag behind.
+pub(super) fn dns_lag(text: &str) -> Result<Duration, String> {
+    if text.trim() == "0" {
+        return Err("0 would turn it on: write off, or 0s if DNS is never out of date".into());
+    }
+    duration(text)
+}
+
+/// Refuses a word for a switch as the name of a file that `gms` creates.
+pub(super) fn new_file(path: PathBuf) -> Result<PathBuf, String> {
+    match path.to_str() {
+        Some(word) if is_off(word) || switch(word).is_ok() => {
+            Err(format!("it takes a path, and is no switch: leave the setting out, or write ./{word}"))
+        }
+        _ => Ok(path),
+    }
+}
+
+/// The same for a folder. People number those of several members.
+pub(super) fn new_folder(path: PathBuf) -> Result<PathBuf, String> {
+    if matches!(path.to_str(), Some("0" | "1")) { Ok(path) } else { new_file(path) }
 }
 
 /// Parses a duration, or a number of seconds as `flock` takes it.

@@ -17,10 +17,11 @@ use crate::args::lists::split_member;
 use crate::args::settings::{
     SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
 };
-use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, doubts, short_names};
+use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, conflicts, short_names};
 use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
 use crate::exit::{Code, Failure};
+use crate::schedule::Expression;
 use crate::{output, package};
 
 /// It comes last, because a table takes all settings that follow it.
@@ -37,7 +38,7 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         ConfigCommand::Check { which: ConfigFileArgs { file: None }, skip_files } if is_packaged() => {
             let (file, settings) = (Path::new(package::SETTINGS), Settings::of_package()?);
             let sources = settings.sources(file);
-            check_settings(&sources, settings, *skip_files, true)?;
+            check_settings(&sources, &settings, *skip_files, true)?;
             output::line(&format!("{sources} is correct"))?;
         }
         ConfigCommand::Show(ConfigFileArgs { file: None }) if is_packaged() => {
@@ -65,7 +66,7 @@ fn named_file() -> Option<PathBuf> {
     std::env::var_os("GMS_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
-/// Refuses a file with any mistake, even one that a member only warns about.
+/// Refuses a file with any mistake.
 fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     // A pipe can be read only once, so it counts as `gms.toml`.
     let read = gms_text::open_plain(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT));
@@ -89,26 +90,33 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
     } else {
         Settings::read(file)?.with_environment()?
     };
-    check_settings(&settings.sources(file), settings, skip_files, is_service)
+    check_settings(&settings.sources(file), &settings, skip_files, is_service)
 }
 
 /// Fails with all mistakes, and warns of doubtful values. `file` names the settings' sources in messages.
 /// `skip_files` omits checks that depend on this host. `is_service` means that the packaged unit uses them.
-fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: bool) -> Result<(), Failure> {
+fn check_settings(
+    file: &str,
+    settings: &Settings,
+    skip_files: bool,
+    is_service: bool,
+) -> Result<(), Failure> {
     let in_file = |wrong: &str| format!("{file}: {}", excerpt(wrong));
     // The variables that count are in `settings` already.
     let all = settings.apply(all_flags()).mut_args(|arg| arg.env(Resettable::Reset));
-    let mut all = short_names::fall_back(all, &settings, false, |_| false);
+    let mut all = short_names::fall_back(all, settings, false, |_| false);
     let refused = |error| Failure::usage(in_file(&sentence(error)));
     let matches = all.try_get_matches_from_mut(["run"]).map_err(refused)?;
     let mut args = RunArgs::from_arg_matches(&matches).map_err(refused)?;
-    let doubts =
-        [split_member(&mut args), doubts::of_values(&all, &matches), doubts::of_member(&settings, &matches)];
-    doubts.iter().flatten().for_each(|doubt| output::warn(&in_file(doubt)));
-    let mut wrong = without_effect(&args);
+    split_member(&mut args).iter().for_each(|doubt| output::warn(&in_file(doubt)));
+    let mut wrong = Vec::from_iter(without_effect(&args));
     let warn_incomplete = |why: &str| {
         output::warn(&format!("{file} starts only with more flags or variables: {}", excerpt(why)))
     };
+    if let Err(why) = conflicts::refuse_missing_check(settings, &matches) {
+        // The unit's flags may have the command.
+        if is_service && package::has_hidden_settings() { warn_incomplete(&why) } else { wrong.push(why) }
+    }
     let variable_check = settings.check_variables();
     let is_contradictory = variable_check.is_err()
         || settings.origin("tls-cert").is_some()
@@ -132,6 +140,12 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
         if let Some(advice) = few_voters {
             warn_incomplete(&advice.to_string());
         }
+        if let Some(schedule) = matches.get_one::<Expression>("schedule")
+            && !settings.has("time-zone")
+            && std::env::var_os("GMS_TIME_ZONE").is_none_or(|zone| zone.is_empty())
+        {
+            wrong.extend(conflicts::refuse_ignored_zone(schedule, |name| std::env::var(name).ok()).err());
+        }
         let mut http_ca = matches.get_one("http_ca").cloned();
         if is_service && let Some((why, next)) = take_private_files(&mut args, &mut http_ca) {
             output::warn(&format!("{why}: to check that too, {next}"));
@@ -151,8 +165,7 @@ fn check_settings(file: &str, settings: Settings, skip_files: bool, is_service: 
         }
         wrong.extend(host_mistakes);
     }
-    let mut mistakes = settings.mistakes;
-    mistakes.extend(wrong.iter().map(|it| in_file(it)));
+    let mistakes = Vec::from_iter(wrong.iter().map(|it| in_file(it)));
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
@@ -172,7 +185,6 @@ fn show(run: Command, file: Option<&Path>) -> Result<String, Failure> {
 }
 
 fn show_settings(run: Command, file: Option<&Path>, settings: &Settings) -> Result<String, Failure> {
-    settings.mistakes.iter().for_each(|mistake| output::warn(mistake));
     let matches = settings.apply(without_empty_variables(run.clone())).try_get_matches_from(["run"]);
     let matches = matches.map_err(|error| Failure::usage(sentence(blame_usage(error, &run))))?;
     let mut text = String::new();

@@ -42,13 +42,10 @@ fn a_death_is_a_warning() {
 #[test]
 fn a_failed_start_is_an_error() {
     let dir = TempDir::new().unwrap();
-    for line in ["run --leave-timeout 150d --history-file off", "run --nonsense"] {
+    for line in ["run --leave-timeout 150d --join 127.0.0.1:1,127.0.0.1:1", "run --nonsense"] {
         assert_eq!(start(&dir, line).ended().code(), Some(2));
     }
     let journal = dir.read("journal");
-    assert_has(
-        &journal,
-        &["<4>gms: warning: --history-file", "<3>gms: --leave-timeout", "<3>error: unexpected"],
-    );
+    assert_has(&journal, &["<4>gms: warning: --join", "<3>gms: --leave-timeout", "<3>error: unexpected"]);
     assert!(journal.lines().all(|line| line.starts_with('<')), "{journal}");
 }

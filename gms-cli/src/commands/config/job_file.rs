@@ -9,11 +9,12 @@ use std::path::Path;
 
 use gms_text::{decode, excerpt};
 
-use crate::args::{self, environment, settings};
+use crate::args::{self, conflicts, environment, settings};
 use crate::daemon::outside;
 use crate::environment_file::assignments;
 use crate::exit::Failure;
 use crate::output;
+use crate::schedule::Expression;
 
 /// The variable with the job's shell command.
 const COMMAND: &str = "COMMAND";
@@ -42,11 +43,10 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     // Find lines that look like assignments, but that the parser did not take for any.
     for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
         let name = text.split_once('=').map_or("", |(name, _)| name.trim());
-        if name.starts_with("GMS_") && !set.contains_key(name) && mistakes.is_empty() {
+        if setting(&root, name).is_some() && !set.contains_key(name) && mistakes.is_empty() {
             let lost =
                 "systemd takes this for a part of the line above: close its quote, or remove its last \\";
-            // A command of several lines may set other variables on purpose.
-            if name == SCHEDULE { mistakes.push(at(line, lost)) } else { output::warn(&at(line, lost)) }
+            mistakes.push(at(line, lost));
         }
     }
     let value = |name: &str| set.get(name).map(|(_, value)| value.clone()).filter(|value| !value.is_empty());
@@ -54,16 +54,12 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
         let (line, _) = set[name];
         mistakes.push(at(line, &why));
     }
-    if let Some((line, schedule)) = set.get(SCHEDULE)
-        && let Some(doubt) = args::doubts::of_schedule(schedule)
-    {
-        output::warn(&at(*line, &doubt));
-    }
-    if let Some(schedule) = value(SCHEDULE)
+    if let Some(schedule) = value(SCHEDULE).and_then(|text| Expression::parse(&text).ok())
         && value("GMS_TIME_ZONE").is_none()
+        && let Err(why) = conflicts::refuse_ignored_zone(&schedule, value)
     {
-        let doubt = args::doubts::of_zone(&schedule, value);
-        doubt.iter().for_each(|doubt| output::warn(&format!("{}: {doubt}", file.display())));
+        let (line, _) = set[SCHEDULE];
+        mistakes.push(at(line, &why));
     }
     if let Some((line, command)) = set.get(COMMAND)
         && let Some(warning) = outside::warning(command)
@@ -79,13 +75,17 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }
 
+/// Returns the flag of `gms lead` that this variable sets.
+fn setting<'a>(root: &'a clap::Command, name: &str) -> Option<&'a clap::Arg> {
+    root.find_subcommand("lead")?.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name))
+}
+
 /// Returns what is wrong with one assignment, such as a misspelled name or an invalid value.
 fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
     if let Err(why) = args::check_length(&format!("{name}={value}")) {
         return Some(format!("{name}: {why}"));
     }
-    let lead = root.find_subcommand("lead")?;
-    let Some(arg) = lead.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == name)) else {
+    let Some(arg) = setting(root, name) else {
         return environment::near_miss(root, name);
     };
     match value {

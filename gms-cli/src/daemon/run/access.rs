@@ -29,9 +29,7 @@ const fn remedy(transport: TransportName) -> &'static str {
 
 /// Whether the member has neither a key nor certificates.
 pub(super) fn is_open(args: &RunArgs) -> bool {
-    let quic = &args.quic;
-    // `gms.toml` can name only some of the files. QUIC then checks no certificates.
-    args.key.is_none() && (quic.tls_cert.is_none() || quic.tls_key.is_none() || quic.tls_ca.is_none())
+    args.key.is_none() && args.quic.tls_cert.is_none()
 }
 
 /// Refuses a member that others could reach, or should reach, without a key, and certificates that
@@ -45,11 +43,6 @@ pub(crate) fn validate(args: &RunArgs) -> Result<(), Failure> {
     }
     if !is_open(args) || args.insecure {
         return Ok(());
-    }
-    if args.transport == TransportName::Quic && args.quic.tls_cert.is_some() {
-        return Err(Failure::usage(
-            "anyone could join, because tls_cert needs both tls_key and tls_ca: set all three",
-        ));
     }
     let remedy = remedy(args.transport);
     let exposed = |bind: &dyn fmt::Display| {

@@ -103,9 +103,6 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     }
     settings::validate(&args)?;
     let log = logging::start(&args.outside.log, args.outside.log_format)?;
-    if let Some(why) = hook_mistake(&args) {
-        tracing::warn!("{why}");
-    }
     locked.unwrap_or_else(Denied::warn);
     service::start_sentinel(&args.sentinel);
     let result = runtime.handle.block_on(run(args, job, signals, hangup));

@@ -20,12 +20,7 @@ pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     health::check_shell(args)?;
     access::validate(args)?;
     check_hook_writers(args)?;
-    // A script that exists but can't start is only a warning: such settings have always started a member.
-    let is_missing = args.outside.on_event.as_deref().is_some_and(|hook| executable::find(hook).is_none());
-    match hook_mistake(args) {
-        Some(why) if is_missing => Err(Failure::usage(why)),
-        _ => Ok(()),
-    }
+    hook_mistake(args).map_or(Ok(()), |why| Err(Failure::usage(why)))
 }
 
 /// Refuses a program of `--on-event` that another user may write.
@@ -44,6 +39,16 @@ pub(crate) fn hook_mistake(args: &RunArgs) -> Option<String> {
 pub(crate) fn check_bounds(args: &RunArgs) -> Result<(), Failure> {
     if args.sentinel.no_sentinel && args.sentinel.hang_timeout.is_some() {
         return Err(Failure::usage("--hang-timeout needs the sentinel: leave --no-sentinel out"));
+    }
+    // clap refuses these halves on the command line, but not in a file.
+    let tls_files = [&args.quic.tls_cert, &args.quic.tls_key, &args.quic.tls_ca];
+    if matches!(tls_files.into_iter().flatten().count(), 1 | 2) {
+        return Err(Failure::usage(
+            "no certificate would be checked: set all of tls_cert, tls_key and tls_ca, or none",
+        ));
+    }
+    if args.outside.http_cert.is_some() != args.outside.http_key.is_some() {
+        return Err(Failure::usage("HTTPS would be off: set both http_cert and http_key, or neither"));
     }
     if args.key.is_some() && args.transport == TransportName::Quic {
         return Err(Failure::usage(

@@ -107,7 +107,7 @@ fn what_cannot_be_meant_is_refused_wherever_it_is_set() {
         folder.says("config check", 2, cure);
     }
     folder.write("gms.toml", "health_cmd = true");
-    folder.says(RUN, 2, "write one shell command in quotes");
+    folder.says(RUN, 2, "write one text in quotes");
 }
 
 #[test]

@@ -5,12 +5,7 @@ use super::*;
 #[test]
 fn a_doubtful_setting_gets_only_a_warning() {
     let folder = Folder::new();
-    let replica = format!("join = 'any:{}'\ntrust_dns = 0", free_addr());
     for (text, doubt) in [
-        ("member_health_fall = 3", "no effect without member_health_cmd"),
-        ("timeout = '2s'", "set member_timeout"),
-        (&replica, "to turn it off, write off"),
-        ("history_file = 'off'", "off is read as a path"),
         ("tag = ['service=web', 'service=api']", "only the last counts"),
         ("tag = 'service = web'", "keeps its spaces"),
     ] {
@@ -30,6 +25,7 @@ fn deliberate_settings_get_no_warning() {
         "tag = ['a=x y', 'a=x y']\nhistory_file = './off'",
         "trust_dns = 'off'\njoin_timeout = 'never'\nhang_timeout = 'OFF'",
         "trust_dns = false",
+        "timeout = '2s'\nname = ['a']",
     ] {
         folder.write("gms.toml", text);
         assert_eq!(
@@ -43,7 +39,7 @@ fn deliberate_settings_get_no_warning() {
 fn off_wins_over_the_file() {
     let folder = Folder::new();
     folder.write("gms.toml", format!("join = 'any:{}'\ntrust_dns = '1s'", free_addr()));
-    for (value, lag) in [("off", json!(null)), ("0", json!(0))] {
+    for (value, lag) in [("off", json!(null)), ("0s", json!(0))] {
         let member = Member::spawn("a", folder.command(RUN).env("GMS_TRUST_DNS", value));
         assert_eq!(member.get("/v1/config")["trust_dns_ms"], lag);
     }

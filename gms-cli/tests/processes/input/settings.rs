@@ -3,29 +3,74 @@
 use super::*;
 
 #[test]
-fn check_refuses_what_a_member_warns_about() {
+fn a_member_refuses_what_check_refuses() {
     let folder = Folder::new();
-    for (text, mistake) in [
-        ("name = ['a', 'b']", "line 1: name is a list, and is read as \"a,b\""),
+    let replica = format!("join = 'any:{}'\ntrust_dns = 0", free_addr());
+    let quic = "transport = 'quic'\ninsecure = true";
+    for (text, cure) in [
+        ("name = ['a', 'b']", "line 1: name is a list: write one text"),
         ("cluster = true", "cluster is a boolean"),
-        ("member_timeout = '2s'\nmember-timeout = '3s'", "line 1: member_timeout overrides member-timeout"),
-        ("http_cert = 'a.pem'", "HTTPS is off"),
-        ("transport = 'quic'\ntls_cert = 'a.pem'\ninsecure = true", "certificates are not checked"),
-        ("key = 'gms.key'\ninsecure = true", "insecure has no effect"),
+        ("member_timeout = '2s'\nmember-timeout = '3s'", "are the same setting: remove one"),
+        ("http_cert = 'a.pem'", "set both http_cert and http_key"),
+        (&format!("{quic}\ntls_cert = 'a.pem'"), "set all of tls_cert"),
+        (&format!("{quic}\ntls_key = 'a.key'\ntls_ca = 'ca.pem'"), "set all of tls_cert"),
+        ("member_health_fall = 3", "set member_health_cmd"),
+        (&replica, "write off, or 0s"),
+        ("history_file = 'off'", "write ./off"),
+        ("state_dir = false", "write ./false"),
+        ("trace = 0", "write ./0"),
+        ("socket = 'none'", "write ./none"),
     ] {
         folder.write("gms.toml", text);
-        folder.says("config check", 2, mistake);
-        folder.member("").wait_log(mistake);
+        folder.says("config check", 2, cure);
+        folder.says(RUN, 2, cure);
     }
 }
 
 #[test]
-fn a_certificate_without_its_key_or_ca_is_refused() {
+fn a_key_wins_over_insecure() {
     let folder = Folder::new();
-    for rest in ["", "tls_key = 'a.key'", "tls_ca = 'ca.pem'"] {
-        folder.write("gms.toml", format!("transport = 'quic'\ntls_cert = 'a.pem'\n{rest}"));
-        folder.says(RUN, 2, "tls_cert needs both tls_key and tls_ca");
+    folder.write("gms.toml", "key = 'gms.key'\ninsecure = true");
+    folder.says("config check", 2, "insecure has no effect");
+    folder.member("").wait_log("insecure has no effect");
+}
+
+#[test]
+fn a_schedule_that_would_run_at_other_times_is_refused() {
+    let folder = Folder::new();
+    // Without --join, a job with good settings ends before it opens a port.
+    let accepted = "name the voters";
+    for (schedule, variable, zone, said) in [
+        ("*/90 * * * *", "A", "", "write \"@every 90m\""),
+        ("@daily", "TZ", "", "set --time-zone"),
+        ("0 * * * mon", "CRON_TZ", "", "set --time-zone"),
+        ("@daily", "TZ", "UTC", accepted),
+        ("*/5 * * * *", "TZ", "", accepted),
+        ("@every 1d", "TZ", "", accepted),
+        ("CRON_TZ=Europe/Berlin @daily", "TZ", "UTC", accepted),
+    ] {
+        let check = |command: &mut Command| match said == accepted {
+            true => says(command, 0, "is correct"),
+            false => says(command, 2, said),
+        };
+        let zone_line = if zone.is_empty() { String::new() } else { format!("time_zone = '{zone}'") };
+        folder.write("gms.toml", format!("schedule = '{schedule}'\n{zone_line}"));
+        let output = says(folder.command("lead x -- true").env(variable, "Asia/Tokyo"), 2, said);
+        assert!(!output.contains("warning"), "{output}");
+        check(folder.command("config check").env(variable, "Asia/Tokyo"));
+        let job =
+            format!("COMMAND=true\nGMS_SCHEDULE='{schedule}'\n{variable}=Asia/Tokyo\nGMS_TIME_ZONE={zone}");
+        folder.write("job.conf", job);
+        check(&mut folder.command("config check job.conf"));
     }
+    folder.says("lead x --time-zone UTC -- true", 2, "--time-zone has no effect");
+}
+
+#[test]
+fn a_check_that_systemd_would_lose_is_refused() {
+    let folder = Folder::new();
+    folder.write("job.conf", "COMMAND=work \\\nGMS_HEALTH_CMD=false");
+    folder.says("config check job.conf", 2, "line 2: systemd takes this for a part");
 }
 
 #[test]
@@ -96,15 +141,19 @@ fn an_empty_variable_leaves_its_setting_usable() {
 }
 
 #[test]
-fn a_misspelt_variable_is_named() {
+fn a_misspelt_variable_is_refused() {
     let folder = Folder::new();
+    for line in ["lead x --at unix:absent -- true", "config check"] {
+        says(folder.command(line).env("GMS_SCHEDUEL", "1"), 2, "did you mean GMS_SCHEDULE?");
+        says(folder.command(line).env("GMS_TIMEZONE", "1"), 2, "did you mean GMS_TIME_ZONE?");
+    }
+    // This command has no schedule.
+    says(folder.command("keygen").env("GMS_SCHEDUEL", "1"), 0, "");
     let warnings =
         |names: &[&str]| streams(folder.command("config init").envs(names.iter().map(|name| (name, "1")))).2;
-    assert_has(&warnings(&["GMS_SCHEDUEL"]), &["did you mean GMS_SCHEDULE?"]);
-    assert_has(&warnings(&["GMS_TIMEZONE"]), &["did you mean GMS_TIME_ZONE?"]);
     let given_to_programs =
         words("GMS_ROLE GMS_TOKEN GMS_MEMBER_TIMEOUT_MS GMS_ATTEMPT GMS_SCHEDULED_AT GMS_EVENT GMS_CHECK");
-    assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_VERIFIERS"]), "");
+    assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_PORT", "GMS_VERIFIERS"]), "");
 }
 
 #[test]

@@ -226,20 +226,6 @@ fn check_shows_names_and_times() {
 }
 
 #[test]
-fn doubtful_values_of_gms_lead_get_a_warning() {
-    for (variable, flags, warning) in [
-        ("A", &["--schedule", "*/90 * * * *"][..], "write \"@every 90m\""),
-        ("TZ", &["--schedule", "@daily"], "set --time-zone"),
-        ("CRON_TZ", &["--schedule", "@daily"], "set --time-zone"),
-        ("A", &["--schedule", "CRON_TZ=Asia/Tokyo @daily", "--time-zone", "UTC"], "has no effect"),
-    ] {
-        // Without --join, it ends before it opens a port.
-        let mut lead = gms(&[&["lead", "x"], flags, &["--", "true"]].concat());
-        assert_has(&streams(lead.env(variable, "Asia/Tokyo")).2, &[warning]);
-    }
-}
-
-#[test]
 fn output_goes_to_mailto() {
     let host = Host::start();
     let sendmail = r#"cd "${0%/*}"; (echo "$*"; cat) > $$; mv $$ "$BOX""#;

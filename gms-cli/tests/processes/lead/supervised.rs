@@ -99,7 +99,7 @@ fn mistakes_of_programs_are_named() {
         host.expect(&format!("gms lock x {script}"), 126, why);
         host.expect(&format!("gms lead x --at $GMS_AT -- {script}"), 2, why);
         let member = format!("gms lead x --alone --exit --bind 127.0.0.1:0 --http off --on-event {script}");
-        host.expect(&format!("{member} --member-timeout 500ms -- true"), 0, why);
+        host.expect(&format!("{member} --member-timeout 500ms -- true"), 2, why);
     }
     for command in [&(host.lead_as_member("b") + " --exit"), "gms lock y --stop-timeout 1ms"] {
         host.expect(&format!("{command} -- setsid -f sleep 1000"), 0, "keep it in the foreground");

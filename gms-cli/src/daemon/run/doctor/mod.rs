@@ -148,10 +148,8 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     }
     findings.extend(outdated_join);
     findings.extend(permissions::look(args, is_service, &findings));
-    let hook = settings::hook_mistake(args).filter(|_| settings::validate(args).is_ok());
-    let hook = hook.or_else(|| {
-        Some(format!("--on-event {}", executable::interpreter_doubt(args.outside.on_event.as_deref()?)?))
-    });
+    let hook = args.outside.on_event.as_deref().filter(|hook| executable::check(hook).is_ok());
+    let hook = hook.and_then(executable::interpreter_doubt).map(|why| format!("--on-event {why}"));
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));
     findings.extend(machine::look(args, has_jobs));
     report(args, &findings)
