@@ -284,7 +284,11 @@ impl Reader<'_> {
             self.found.doubts.push(Remark::new(line, "this day never comes, so the line is left out"));
             return Ok(());
         };
-        let (parts, zone) = (parts?, self.zone.clone()?);
+        let parts = parts?;
+        let zone = match self.zone.clone() {
+            Err(_) if !expression.needs_zone() => TimeZone::UTC,
+            zone => zone?,
+        };
         let doubts = [
             schedule::step_doubt(&when),
             times::doubt(&when).map(String::from),

@@ -20,14 +20,19 @@ pub(super) fn forget() {
 
 pub(super) fn of_host() -> Result<TimeZone, String> {
     let Some(zone) = system() else { return Ok(TimeZone::UTC) };
+    let uses_file = std::env::var_os("TZ").is_none_or(|name| name.to_string_lossy().ends_with(LOCALTIME));
     match zone.iana_name() {
+        // cron obeys the rules, so the name would give other times.
+        Some(name) if uses_file && has_other_rules(Path::new(LOCALTIME), &zone) => Err(format!(
+            "{LOCALTIME} has the rules of another zone than {name}: set CRON_TZ above this line, or --time-zone"
+        )),
         Some(name) => schedule::time_zone(name),
         None if agree(&zone, &TimeZone::UTC) => Ok(TimeZone::UTC),
         None => Err("this host's time zone has no name: set CRON_TZ above this line".into()),
     }
 }
 
-/// Returns a warning if [`of_host`] differs from what `TZ` or `/etc/localtime` asks for.
+/// Returns a warning if `TZ` or `/etc/localtime` is unusable. cron then falls back on UTC too.
 pub(super) fn doubt() -> Option<String> {
     let zone = of_host().ok()?;
     let why = match std::env::var_os("TZ") {
@@ -36,7 +41,7 @@ pub(super) fn doubt() -> Option<String> {
         Some(name) if !name.to_string_lossy().ends_with(LOCALTIME) => {
             system().is_none().then(|| format!("this host knows no zone TZ={}", name.display()))?
         }
-        _ => format!("{LOCALTIME} {}", file_doubt(Path::new(LOCALTIME), &zone)?),
+        _ => is_broken(Path::new(LOCALTIME)).then(|| format!("{LOCALTIME} can't be read as a time zone"))?,
     };
     Some(format!(
         "{why}, so the times are in {}: set CRON_TZ or --time-zone",
@@ -63,14 +68,18 @@ fn read_rules(file: &Path) -> io::Result<Vec<u8>> {
     gms_text::bytes_from(gms_text::open_plain(file)?, gms_text::limits::ZONE)
 }
 
-fn file_doubt(file: &Path, zone: &TimeZone) -> Option<&'static str> {
-    file.symlink_metadata().ok()?;
-    match read_rules(file).ok().and_then(|rules| TimeZone::tzif("local", &rules).ok()) {
-        // A mount follows the link, so a container has its host's rules under the name UTC.
-        Some(rules) => (!agree(&rules, zone)).then_some("has the rules of another zone than it names"),
-        None if file.read_link().is_ok_and(|target| target.ends_with("UTC")) => None,
-        None => Some("can't be read as a time zone"),
-    }
+fn zone_in(file: &Path) -> Option<TimeZone> {
+    TimeZone::tzif("local", &read_rules(file).ok()?).ok()
+}
+
+/// A mount follows the link, so a container has its host's rules under the name UTC.
+fn has_other_rules(file: &Path, named: &TimeZone) -> bool {
+    zone_in(file).is_some_and(|rules| !agree(&rules, named))
+}
+
+fn is_broken(file: &Path) -> bool {
+    let names_utc = file.read_link().is_ok_and(|target| target.ends_with("UTC"));
+    file.symlink_metadata().is_ok() && zone_in(file).is_none() && !names_utc
 }
 
 /// Whether both zones have the same offset in each of the next four seasons.
@@ -85,11 +94,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mounted_or_broken_localtime_is_doubted() {
+    fn a_mounted_or_broken_localtime_is_found() {
         let zones = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zoneinfo");
-        let doubt = |file| file_doubt(&zones.join(file), &TimeZone::UTC);
-        assert!(doubt("Europe/London").unwrap().contains("another zone"));
-        assert!(doubt("Europe").unwrap().contains("can't be read"));
-        assert_eq!([doubt("Etc/GMT"), doubt("missing")], [None; 2]);
+        let files = ["Europe/London", "Europe", "Etc/GMT", "missing"].map(|file| zones.join(file));
+        assert_eq!(
+            files.each_ref().map(|file| has_other_rules(file, &TimeZone::UTC)),
+            [true, false, false, false]
+        );
+        assert_eq!(files.each_ref().map(|file| is_broken(file)), [false, true, false, false]);
     }
 }

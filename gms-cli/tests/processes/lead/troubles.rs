@@ -194,6 +194,18 @@ fn status_names_a_wrong_line_and_its_check() {
 
 #[test]
 #[ignore = "needs user namespaces"]
+fn a_zone_under_another_name_is_refused() {
+    let host = Host::start();
+    host.crontab("b", "0 3 * * * true");
+    host.crontab("c", "*/5 * * * * true");
+    let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc; mkdir /etc/zoneinfo
+        cp "$TZDIR/Europe/Berlin" /etc/zoneinfo/UTC; unset TZ; ln -s /etc/zoneinfo/UTC /etc/localtime
+        gms cron c --check && gms cron b --time-zone UTC --check && ! gms cron b --check 2>&1"#;
+    with_own_mounts(&host, script, "has the rules of another zone than UTC");
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
 fn a_corrected_time_zone_takes_effect() {
     let host = Host::start();
     host.crontab("b", "@yearly echo a\n@yearly echo b");
