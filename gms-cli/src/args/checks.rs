@@ -17,15 +17,17 @@ const PS_WITH_ARGUMENTS: &str =
 /// Bounds the time that a huge command takes.
 const SEARCHES_MAX: usize = 16;
 
-/// Matches the end of a check such as `curl URL?a=1&b=2`. Its last command is the assignment, which always succeeds.
-const UNQUOTED_QUERY: &str = r"[^\s&]&\w+=[^\s;|]*(\s+\d?>\s*\S+)*\s*(\|\|\s*exit\s*\d*\s*)?$";
+/// Matches an `&` within a word, as in `curl URL?a=1&b=2`. The shell takes the rest for a new command.
+const UNQUOTED_QUERY: &str = r"[^\s&<>|]&[\w.%\[\]-]+=|[^$]\?[^\s&<>|;]*&\w";
 /// The words with which a shell may end before its last command.
 const EARLY_ENDS: &str = "exit return exec eval kill set trap source .";
 
 /// Refuses a check that can't follow its service. The error names the cure, and not the text, which may hold secrets.
 pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
     let syntax = Code::read(check).syntax;
-    if syntax.contains('&') && Regex::new(UNQUOTED_QUERY).expect("the pattern is valid").is_match(&syntax) {
+    // A check that asks for `$!` means to start a process in the background.
+    let may_have_query = syntax.contains('&') && !check.contains("$!");
+    if may_have_query && Regex::new(UNQUOTED_QUERY).expect("the pattern is valid").is_match(&syntax) {
         return Err("the & in the health check's URL sends it to the background: put the URL in quotes");
     }
     if ends_in_background(&syntax) {
@@ -152,6 +154,9 @@ mod tests {
             ("cd /srv; curl -f URL || exit 1 & # fast", "remove the &"),
             ("(curl -f URL &)", "remove the &"),
             ("curl -f URL?a=1&b=2 >/dev/null 2>&1 || exit 1", "in quotes"),
+            ("curl -f URL?a=1&b=2 -o FILE", "in quotes"),
+            ("curl -f $URL&b[c]=2 | grep x", "in quotes"),
+            ("test $(curl URL?a&b) = up", "in quotes"),
             ("ps aux | grep shop", "[s]hop"),
             ("ps -ef | grep -c shop &>/dev/null || exit 1", "[s]hop"),
             ("if ps -eo pid,args | grep -qi shop; then true; else false; fi", "[s]hop"),
@@ -169,6 +174,7 @@ mod tests {
             "curl -f URL&pid=$!; wait $pid",
             "curl -f URL & # start\nwait $!",
             "curl -f URL?a=b\\&",
+            "curl -f URL?a=b&&c=3 d; echo $?>&2",
             "curl -f URL || exit 1; logger up &",
             "set -e\ncurl -f URL\nlogger up &",
             "curl -f URL && (logger up &)",
