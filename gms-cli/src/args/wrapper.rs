@@ -1,23 +1,30 @@
-//! Refuses a check that would find the `sudo` which has started `gms`.
+//! Refuses a check that would find the `sudo` or the shell which has started `gms`.
 //!
-//! `gms` shortens its own line in the process list, but can't change its parent's. After
+//! `gms` shortens its own line in the process list, but can't change those of its ancestors. After
 //! `sudo gms run --health-cmd 'pgrep -f shop.py'`, that line has the pattern for as long as the member runs.
 
 use std::fs;
+use std::time::Duration;
 
 use clap::ArgMatches;
+use regex::Regex;
 
 use crate::exit::Failure;
 use crate::shell::is_among;
 
-/// Programs that stay until their child ends. A shell may end first, so it does not count.
+/// Programs that only start another.
 const WRAPPERS: &str = "sudo su runuser timeout flock unshare tini docker-init dumb-init";
+/// With `-c`, these have their whole script in their line.
+const SHELLS: &str = "sh ash bash dash ksh zsh";
+/// A shell that has started `gms` in the background gets this many pauses to end.
+const PAUSES: u32 = 20;
+const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) fn refuse_check(matches: &ArgMatches) -> Result<(), Failure> {
     let Some((_, matches)) = matches.subcommand() else { return Ok(()) };
     for key in matches.ids().map(clap::Id::as_str).filter(|key| key.ends_with("health_cmd")) {
         let Some(check) = matches.get_one::<String>(key) else { continue };
-        if let Some(wrapper) = plain_pattern(check).and_then(|pattern| wrapper_with(&pattern)) {
+        if let Some(wrapper) = pattern(check).and_then(|pattern| lasting_wrapper(&pattern)) {
             return Err(Failure::usage(format!(
                 "the health check finds its pattern in the command line of {wrapper}, which has started gms: \
                  begin the pattern with ^, or use pidof"
@@ -27,22 +34,46 @@ pub(super) fn refuse_check(matches: &ArgMatches) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The pattern of a check that is only `pgrep -f PATTERN`, if it matches its own text.
-fn plain_pattern(check: &str) -> Option<String> {
+/// The pattern of a check that is only `pgrep -f PATTERN`.
+fn pattern(check: &str) -> Option<Regex> {
     let search = check.split_once("|| exit").map_or(check, |(search, _)| search);
     let words = shlex::split(search)?;
     let [program, option, pattern, rest @ ..] = &words[..] else { return None };
     let is_search = program.rsplit('/').next() == Some("pgrep") && is_among("-f --full -af -fa", option);
-    let is_plain = pattern.chars().all(|c| c.is_alphanumeric() || " ./_-".contains(c));
+    // The shell may replace a part of it.
+    let is_literal = !pattern.contains(['$', '`']);
     let is_redirection = |word: &String| word.contains('>') || word == "/dev/null";
-    (is_search && is_plain && rest.iter().all(is_redirection)).then(|| pattern.clone())
+    if is_search && is_literal && rest.iter().all(is_redirection) { Regex::new(pattern).ok() } else { None }
 }
 
-/// The name of the parent process, if it is a wrapper whose command line has `text`.
-fn wrapper_with(text: &str) -> Option<String> {
-    let parent = std::os::unix::process::parent_id();
-    let name = fs::read_to_string(format!("/proc/{parent}/comm")).ok()?;
-    let line = fs::read(format!("/proc/{parent}/cmdline")).ok()?;
-    let is_found = is_among(WRAPPERS, name.trim()) && String::from_utf8_lossy(&line).contains(text);
-    is_found.then(|| name.trim().to_owned())
+fn lasting_wrapper(pattern: &Regex) -> Option<String> {
+    for _ in 0..PAUSES {
+        wrapper_with(pattern)?;
+        std::thread::sleep(PAUSE);
+    }
+    wrapper_with(pattern)
+}
+
+/// The name of the nearest ancestor that matches `pattern`, and that can't be the service itself.
+fn wrapper_with(pattern: &Regex) -> Option<String> {
+    let mut ancestors = std::iter::successors(parent_of("self"), |pid| parent_of(pid));
+    ancestors.find_map(|pid| {
+        let name = read(&pid, "comm")?.trim().to_owned();
+        let line = read(&pid, "cmdline")?;
+        let mut options = line.split('\0').skip(1).take_while(|word| word.starts_with('-'));
+        let has_script =
+            is_among(SHELLS, &name) && options.any(|it| !it.starts_with("--") && it.contains('c'));
+        let quotes_check = line.contains("pgrep ");
+        let is_wrapper = is_among(WRAPPERS, &name) || has_script || quotes_check;
+        (is_wrapper && pattern.is_match(&line.replace('\0', " "))).then_some(name)
+    })
+}
+
+fn parent_of(pid: &str) -> Option<String> {
+    let status = read(pid, "status")?;
+    Some(status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().to_owned())
+}
+
+fn read(pid: &str, file: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).ok()?).into_owned())
 }

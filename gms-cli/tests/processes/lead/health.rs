@@ -127,6 +127,22 @@ fn a_check_that_finds_the_wrapper_of_gms_is_refused() {
 }
 
 #[test]
+fn a_check_that_finds_the_shell_of_gms_is_refused() {
+    let host = Host::start();
+    let run = format!("gms run {}", host.member_flags("b"));
+    host.expect(
+        &format!("{run} --health-cmd 'pgrep -f python.*shop'; exit $?"),
+        2,
+        "in the command line of sh",
+    );
+    host.write_script("start", &format!("#!/bin/sh\n{run} --health-cmd 'pgrep -f shop.py'; exit $?"));
+    host.expect("true shop.py; ./start; exit $?", 2, "in the command line of sh");
+    // This shell ends soon. Without --join, gms lead ends too, but only after it has accepted the check.
+    host.expect("gms lead x --health-cmd 'pgrep -f shop.py' -- true > said 2>&1 & sleep 0.1", 0, "");
+    host.wait_for("said", "name the voters");
+}
+
+#[test]
 fn an_orphan_is_adopted_and_reaped_at_once() {
     let host = Host::start();
     // The script waits for the orphan to leave its process group, and runs only once.
