@@ -46,7 +46,7 @@ pub(crate) fn retired(lookup: impl Fn(&str) -> Option<OsString>) -> Option<(&'st
     Some((name, format!("{name} is retired: {step}")))
 }
 
-pub(super) fn is_set(variable: impl AsRef<OsStr>) -> bool {
+pub(crate) fn is_set(variable: impl AsRef<OsStr>) -> bool {
     std::env::var_os(variable).is_some_and(|value| !value.is_empty())
 }
 

@@ -33,22 +33,23 @@ pub(crate) fn fall_back(
     has_variable: impl Fn(&str) -> bool,
 ) -> Command {
     let is_given = |flag: &str| settings.has(flag) || has_variable(flag);
-    // With two checks, the short settings describe that of the jobs.
-    if is_given("health-cmd") && (has_flag || is_given("member-health-cmd")) {
-        return command;
-    }
     command.mut_args(|arg| {
-        let long = arg.get_long().unwrap_or_default();
-        let Some(detail) = long.strip_prefix("member-health-") else { return arg };
-        if is_given(long) {
+        let Some(short) = stand_in(arg.get_long().unwrap_or_default(), has_flag, is_given) else {
             return arg;
-        }
-        let short = format!("health-{detail}");
+        };
         let arg = settings.default_from(&short, arg);
         if has_variable(&short) { arg.env(variable(&short)) } else { arg }
     })
 }
 
-pub(super) fn variable(flag: &str) -> String {
+/// Returns the short name on which the flag `long` falls back, if it does.
+pub(crate) fn stand_in(long: &str, has_flag: bool, is_given: impl Fn(&str) -> bool) -> Option<String> {
+    let detail = long.strip_prefix("member-health-")?;
+    // With two checks, the short settings describe that of the jobs.
+    let has_two_checks = is_given("health-cmd") && (has_flag || is_given("member-health-cmd"));
+    (!has_two_checks && !is_given(long)).then(|| format!("health-{detail}"))
+}
+
+pub(crate) fn variable(flag: &str) -> String {
     format!("GMS_{}", flag.replace('-', "_").to_uppercase())
 }

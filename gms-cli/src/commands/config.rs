@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
-use clap::{Arg, Command, FromArgMatches as _};
+use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 use gms_text::{escape, excerpt};
 
-use crate::args::environment::{blame_usage, without_empty_variables};
+use crate::args::environment::{blame_usage, is_set, without_empty_variables};
 use crate::args::lists::split_member;
 use crate::args::settings::{
     SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
@@ -22,6 +22,7 @@ use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
 use crate::exit::{Code, Failure};
 use crate::schedule::Expression;
+use crate::shell::bash;
 use crate::{output, package};
 
 /// It comes last, because a table takes all settings that follow it.
@@ -79,7 +80,7 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
             crate::files::check_writers(file, &about)
                 .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
         }
-        return job_file::check(file, &bytes);
+        return job_file::check(file, &bytes, skip_files);
     }
     let is_service = !skip_files && file == Path::new(package::SETTINGS) && package::unit_file().is_some();
     let settings = if is_service {
@@ -140,18 +141,13 @@ fn check_settings(
         if let Some(advice) = few_voters {
             warn_incomplete(&advice.to_string());
         }
-        if let Some(schedule) = matches.get_one::<Expression>("schedule")
-            && !settings.has("time-zone")
-            && std::env::var_os("GMS_TIME_ZONE").is_none_or(|zone| zone.is_empty())
-        {
-            wrong.extend(conflicts::refuse_ignored_zone(schedule, |name| std::env::var(name).ok()).err());
-        }
         let mut http_ca = matches.get_one("http_ca").cloned();
         if is_service && let Some((why, next)) = take_private_files(&mut args, &mut http_ca) {
             output::warn(&format!("{why}: to check that too, {next}"));
         }
         skip_files_in_new_dirs(&mut args, is_service);
         let mut host_mistakes = named_files::check(&args, http_ca.as_ref());
+        host_mistakes.extend(mistakes_of_job(settings, &matches));
         if let Err(Failure { sentence, .. }) = address_check {
             // The unit may override the address of a file that all hosts share.
             if is_service && package::unit_file().is_some() && package::has_hidden_settings() {
@@ -167,6 +163,17 @@ fn check_settings(
     }
     let mistakes = Vec::from_iter(wrong.iter().map(|it| in_file(it)));
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
+}
+
+/// Returns why `gms lead` would refuse these settings on this host.
+fn mistakes_of_job(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
+    let lacks_bash = |key| bash::require(key, matches.get_one::<String>(key).map(String::as_str)).err();
+    let mut mistakes = Vec::from_iter(["health_cmd", "on_failure"].into_iter().filter_map(lacks_bash));
+    let has_zone = settings.has("time-zone") || is_set("GMS_TIME_ZONE");
+    if !has_zone && let Some(schedule) = matches.get_one::<Expression>("schedule") {
+        mistakes.extend(conflicts::refuse_ignored_zone(schedule, |name| std::env::var(name).ok()).err());
+    }
+    mistakes
 }
 
 /// The member creates its state directory, and systemd the service's. So files there can't be checked before.
@@ -188,8 +195,14 @@ fn show_settings(run: Command, file: Option<&Path>, settings: &Settings) -> Resu
     let matches = settings.apply(without_empty_variables(run.clone())).try_get_matches_from(["run"]);
     let matches = matches.map_err(|error| Failure::usage(sentence(blame_usage(error, &run))))?;
     let mut text = String::new();
-    for arg in known(&run) {
-        let (id, flag) = (arg.get_id().as_str(), arg.get_long().unwrap_or_default());
+    let is_given = |flag: &str| settings.has(flag) || is_set(short_names::variable(flag));
+    for row in known(&run) {
+        let key = row.get_long().unwrap_or_default();
+        // The member's check may come from the short names.
+        let short = short_names::stand_in(key, false, is_given).filter(|short| is_given(short));
+        let arg = known(&run).find(|arg| arg.get_long() == short.as_deref()).unwrap_or(row);
+        let id = arg.get_id().as_str();
+        let flag = arg.get_long().unwrap_or_default();
         let values: Vec<_> =
             matches.get_raw(id).into_iter().flatten().map(|value| value.to_string_lossy()).collect();
         let value = if values.is_empty() { default_in_help(arg) } else { values.join(",") };
@@ -202,7 +215,7 @@ fn show_settings(run: Command, file: Option<&Path>, settings: &Settings) -> Resu
             }
             _ => String::from("default"),
         };
-        let _ = writeln!(text, "{:<22} {:<46} {}", flag.replace('-', "_"), escape(&value), escape(&from));
+        let _ = writeln!(text, "{:<22} {:<46} {}", key.replace('-', "_"), escape(&value), escape(&from));
     }
     Ok(text)
 }

@@ -30,6 +30,22 @@ fn the_short_name_sets_a_members_check() {
 }
 
 #[test]
+fn config_show_has_the_members_check_under_either_name() {
+    let folder = Folder::new();
+    for (file, variable, row) in [
+        ("health_cmd = 'short'", "", "member_health_cmd short gms.toml"),
+        ("health_cmd = 'short'\nhealth_fall = 3", "", "member_health_fall 3 gms.toml"),
+        ("", "short", "member_health_cmd short GMS_HEALTH_CMD"),
+        ("member_health_cmd = 'long'", "short", "member_health_cmd long gms.toml"),
+        ("member_health_cmd = 'long'\nhealth_fall = 3", "short", "member_health_fall 1 default"),
+    ] {
+        folder.write("gms.toml", file);
+        let shown = stdout(folder.command("config show").env("GMS_HEALTH_CMD", variable));
+        assert!(shown.lines().any(|line| words(line) == words(row)), "{row} is not in\n{shown}");
+    }
+}
+
+#[test]
 fn gms_lead_keeps_the_short_name_for_its_job() {
     let folder = Folder::new();
     folder.write("gms.toml", format!("health_cmd = '{COUNT}; false'"));
@@ -65,12 +81,20 @@ fn a_text_that_needs_a_missing_bash_is_refused() {
     let folder = Folder::new();
     folder.write_with_mode("crontab", 0o644, "@daily true &>log\n");
     folder.write("member.toml", "health_cmd = 'true &>log'");
+    folder.write("two.toml", "health_cmd = 'true &>log'\nmember_health_cmd = 'true'");
+    folder.write("notice.toml", "on_failure = 'true &>log'");
+    folder.write("command.conf", "COMMAND='true &>log'");
+    folder.write("check.conf", "COMMAND=true\nGMS_HEALTH_CMD='true &>log'");
     let hide = "for file in /bin/bash /usr/bin/bash /usr/local/bin/bash; do \
                 test ! -f $file || mount --bind /dev/null $file; done";
     gms_lab::require(&["unshare", "-rm", "sh", "-ec", &format!("realpath /bin/sh | grep dash; {hide}")]);
     for line in [
         "run --bind 127.0.0.1:0 --http off --config member.toml",
         "config check member.toml",
+        "config check two.toml",
+        "config check notice.toml",
+        "config check command.conf",
+        "config check check.conf",
         "lead x --at unix:absent --health-cmd 'true &>log' -- true",
         "lead x --at unix:absent --schedule @daily --on-failure 'true &>log' -- true",
         "lead x --at unix:absent -- /bin/sh -c 'true &>log'",
