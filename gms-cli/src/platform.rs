@@ -40,6 +40,10 @@ mod system {
         rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)
     }
 
+    pub(crate) fn vsock_address(cid: u32, port: u32) -> io::Result<socket2::SockAddr> {
+        Ok(socket2::SockAddr::vsock(cid, port))
+    }
+
     pub(crate) fn set_acl(path: &Path, acl: &[u8]) -> Result<()> {
         rustix::fs::lsetxattr(path, "system.posix_acl_access", acl, XattrFlags::empty())
     }
@@ -170,6 +174,7 @@ mod system {
         fn signal_on_hangup(BorrowedFd<'_>, i32, i32) -> Result<()>;
         fn socket_domain(&OwnedFd) -> rustix::io::Result<AddressFamily>;
         fn thread_id() -> Result<i32>;
+        fn vsock_address(u32, u32) -> Result<socket2::SockAddr>;
     }
 
     #[derive(Debug)]

@@ -24,6 +24,40 @@ fn a_service_manager_learns_that_the_member_is_ready_and_works() {
 }
 
 #[test]
+fn a_manager_that_does_not_read_blocks_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("notify");
+    let _manager = UnixDatagram::bind(&path).unwrap();
+    // Each sender has a limit of its own, so it takes several to fill a long queue.
+    let fills = || {
+        let filler = UnixDatagram::unbound().unwrap();
+        filler.set_nonblocking(true).unwrap();
+        (0..).take_while(|_| filler.send_to(b"x", &path).is_ok()).count() > 0
+    };
+    while fills() {}
+    let mut run = gms(&words("run --bind 127.0.0.1:0 --http 127.0.0.1:0 --json --member-timeout 500ms"));
+    let mut member = Member::spawn("a", run.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "300000"));
+    member.wait_event("lease_started");
+    assert_eq!(member.end_by(Signal::TERM), Some(0));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_manager_may_have_an_abstract_address() {
+    use std::os::linux::net::SocketAddrExt as _;
+
+    let name = format!("gms-test-{}", free_addr());
+    let address = std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap();
+    let manager = UnixDatagram::bind_addr(&address).unwrap();
+    manager.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut run = gms(&words("run --bind 127.0.0.1:0 --http off --notify-early"));
+    let _member = Guard(run.env("NOTIFY_SOCKET", format!("@{name}")).stdout(Stdio::null()).spawn().unwrap());
+    let mut text = [0; 4096];
+    manager.recv(&mut text).unwrap();
+    assert!(text.starts_with(b"READY=1\n"));
+}
+
+#[test]
 fn a_member_raises_its_open_file_limit() {
     let script = r#"ulimit -Sn 100 && ulimit -Hn 900 && exec "$0" run --bind 127.0.0.1:0 --http off --json"#;
     let mut shell = build("sh", &["-c", script, env!("CARGO_BIN_EXE_gms")]);

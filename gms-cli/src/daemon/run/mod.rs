@@ -8,6 +8,7 @@ mod binding;
 mod doctor;
 mod health;
 mod http;
+mod notify;
 mod on_event;
 mod open_files;
 mod printer;
@@ -109,6 +110,7 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     drop(std::hint::black_box(ballast));
     // Nothing that still hangs, such as a program of --on-event, may hold the end.
     runtime.stop(FLUSH);
+    notify::flush(FLUSH);
     log.flush(FLUSH);
     result
 }

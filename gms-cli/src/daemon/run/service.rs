@@ -11,37 +11,39 @@ use gms_core::internal::IS_LINUX;
 use gms_sentinel::Pulse;
 use sd_notify::NotifyState;
 
+use super::notify;
 use crate::args::SentinelArgs;
 
 /// Passes on what happened. The member is ready once it may act for the cluster.
 pub(super) fn tell(event: &Event) {
     // Without a service manager, spare each view its sentence.
-    if std::env::var_os("NOTIFY_SOCKET").is_none() {
+    if !notify::has_manager() {
         return;
     }
     match event.kind {
         EventKind::LeaseStarted { .. } => tell_ready(event),
-        EventKind::Stopped { .. } => notify(&[NotifyState::Stopping, NotifyState::Status(&event.sentence())]),
-        _ => notify(&[NotifyState::Status(&event.sentence())]),
+        EventKind::Stopped { .. } => {
+            notify::send(&[NotifyState::Stopping, NotifyState::Status(&status(event))])
+        }
+        _ => notify::send(&[NotifyState::Status(&status(event))]),
     }
 }
 
 /// Passes on the event that completes the start of the service.
 pub(super) fn tell_ready(event: &Event) {
-    notify(&[NotifyState::Ready, NotifyState::Status(&event.sentence())]);
+    notify::send(&[NotifyState::Ready, NotifyState::Status(&status(event))]);
 }
 
 /// With `--members-only` no lease starts, so the first member list completes the start.
 pub(super) async fn tell_ready_once_listed(gms: Gms) {
     if gms.joined().await.is_ok() {
-        notify(&[NotifyState::Ready]);
+        notify::send(&[NotifyState::Ready]);
     }
 }
 
-fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
-        tracing::debug!(%error, "the service manager can't be told");
-    }
+/// A line break would begin another assignment, and systemd ignores a long message.
+fn status(event: &Event) -> String {
+    gms_text::excerpt(&event.sentence())
 }
 
 /// Pings systemd's watchdog, if it is enabled, each time the member's protocol loop answers.
@@ -51,7 +53,7 @@ pub(super) fn keep_awake(gms: Gms) {
         loop {
             // A third of the limit for the answer and a third for the pause leave a third to spare.
             match tokio::time::timeout(limit / 3, gms.status()).await {
-                Ok(Ok(_)) => drop(sd_notify::notify(&[NotifyState::Watchdog])),
+                Ok(Ok(_)) => notify::send(&[NotifyState::Watchdog]),
                 Ok(Err(_)) => return,
                 // The loop is stalled. Skip this ping, and let systemd decide when to give up.
                 Err(_) => {}
