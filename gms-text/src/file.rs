@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -56,6 +57,15 @@ pub fn create(path: &Path) -> io::Result<File> {
         File::create(path)
     };
     created.map_err(|error| explain(path, error))
+}
+
+/// Whether `path` no longer leads to the regular file `opened`, as after logrotate has renamed it.
+pub fn is_rotated(opened: &File, path: &Path) -> bool {
+    let Some(ours) = opened.metadata().ok().filter(fs::Metadata::is_file) else { return false };
+    match fs::metadata(path) {
+        Ok(there) => there.dev() != ours.dev() || there.ino() != ours.ino(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
 }
 
 fn open_pipe(path: &Path, open: fn(PathBuf) -> io::Result<File>, if_unused: &str) -> io::Result<File> {

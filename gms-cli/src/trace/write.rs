@@ -4,8 +4,9 @@
 //! heartbeat.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Seek as _, SeekFrom, Write};
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
 use gms_api::convert::{Names, event_kind, stamp, variant_name};
 use gms_core::event::Event;
@@ -33,15 +34,37 @@ pub(crate) struct JsonTrace<L = LineSink> {
 }
 
 impl JsonTrace {
-    /// Writes to `file`; the second value flushes it at the end.
+    /// Creates the file at `path`; the second value flushes it at the end.
     ///
     /// # Errors
     ///
-    /// No thread can be started.
-    pub(crate) fn to_file(file: File) -> io::Result<(Self, LineSink)> {
+    /// The file can't be created, or no thread can be started.
+    pub(crate) fn to_file(path: &Path) -> io::Result<(Self, LineSink)> {
+        let file = TraceFile { file: gms_text::create(path)?, path: path.into() };
         let lost = |count| format!("{{\"step\":\"lost\",\"count\":{count}}}\n");
         let sink = LineSink::spawn("gms-trace", QUEUE_LINES, file, lost)?;
         Ok((Self::new(sink.clone(), Names::default()), sink))
+    }
+}
+
+/// Follows its path when logrotate renames or empties the file.
+struct TraceFile {
+    file: File,
+    path: PathBuf,
+}
+
+impl Write for TraceFile {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        if gms_text::is_rotated(&self.file, &self.path) {
+            self.file = File::options().create(true).append(true).open(&self.path)?;
+        }
+        // A pipe has no end to seek.
+        let _ = self.file.seek(SeekFrom::End(0));
+        self.file.write(lines)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

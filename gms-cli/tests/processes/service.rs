@@ -89,3 +89,30 @@ fn an_early_notice_needs_no_majority() {
 fn a_socket_needs_a_path() {
     ends_with(2, &words("run --bind 127.0.0.1:0 --http off --socket unix:"), &["the path is missing"]);
 }
+
+#[test]
+fn files_survive_rotation() {
+    let dir = tempfile::tempdir().unwrap();
+    let seed = free_addr();
+    let run = |flags: &str| {
+        let mut run = gms(&words(&format!("run --http 127.0.0.1:0 --json --join {seed} {flags}")));
+        run.current_dir(&dir);
+        run
+    };
+    let files = ["history", "trace"];
+    let _seed =
+        Member::spawn("a", run(&format!("--name a --bind {seed} --history-file history --trace trace")));
+    let join = |name: &str| {
+        let joiner = Member::spawn(name, run(&format!("--name {name} --bind {}", free_addr())));
+        for file in files {
+            let text = until(name, || dir.read(file), |text| text.contains(name));
+            assert!(!text.contains('\0'), "{file} has a hole");
+        }
+        joiner
+    };
+    let _first = join("before");
+    files.iter().for_each(|file| fs::write(dir.file(file), "").unwrap());
+    let _second = join("emptied");
+    files.iter().for_each(|file| fs::rename(dir.file(file), dir.file(&format!("{file}.1"))).unwrap());
+    let _third = join("renamed");
+}

@@ -122,6 +122,11 @@ impl Rolling {
     }
 
     fn append(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        if self.is_at_line_start {
+            // logrotate may have renamed or emptied the file.
+            self.file.take_if(|file| gms_text::is_rotated(file, &self.path));
+            self.size = self.file()?.metadata()?.len();
+        }
         if self.size >= FILE_BYTES_MAX && self.is_at_line_start {
             fs::rename(&self.path, older(&self.path))?;
             self.size = 0;
@@ -166,7 +171,7 @@ mod tests {
         let path = dir.path().join("history");
         let mut file = Rolling::open(path.clone()).unwrap();
         file.write_all(b"{\"n\":1}\n").unwrap();
-        file.size = FILE_BYTES_MAX;
+        file.file().unwrap().set_len(FILE_BYTES_MAX).unwrap();
         file.write_all(b"{\"n\":2}\n{\"n\":").unwrap();
         drop(file);
         let mut file = Rolling::open(path.clone()).unwrap();

@@ -303,7 +303,7 @@ async fn log_how_to_grow(args: &RunArgs, gms: &Gms) {
 fn open_trace(file: &Path) -> Result<Option<(JsonTrace, LineSink)>, Failure> {
     use std::io::ErrorKind::{QuotaExceeded, StorageFull};
     let cause = |error| format!("--trace {} can't be written ({error})", file.display());
-    match gms_text::create(file).and_then(JsonTrace::to_file) {
+    match JsonTrace::to_file(file) {
         Ok(opened) => Ok(Some(opened)),
         Err(error) if matches!(error.kind(), StorageFull | QuotaExceeded) => {
             tracing::warn!("{}: the member runs without a trace", cause(error));
