@@ -1,4 +1,5 @@
 # Alerts for a GMS cluster. `gms status` says what is wrong, and docs/guide/runbooks.md what to do.
+# A name in a command gets a backslash before each sign that a shell might obey.
 groups:
   - name: gms-jobs
     rules:
@@ -8,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No host runs {{ $labels.role }} in cluster {{ $labels.cluster }}
-          description: Run `gms why --role {{ $labels.role }}`.
+          description: Run `gms why --role {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobFailing
         # A program that keeps crashing looks well for a moment after each start.
@@ -17,7 +18,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.role }} is failing in cluster {{ $labels.cluster }}"
-          description: Run `gms why --role {{ $labels.role }}`, and read the program's log.
+          description: Run `gms why --role {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`, and read the program's log.
 
       - alert: GmsJobHadFailure
         # A good run can follow a bad one between two scrapes.
@@ -27,7 +28,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} had a failure in the last hour in cluster {{ $labels.cluster }}"
-          description: Run `gms why --role {{ $labels.role }}`.
+          description: Run `gms why --role {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobMissedRun
         # A run may count as missed only when a later one starts. Until then it is overdue.
@@ -37,14 +38,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} has missed a scheduled run in cluster {{ $labels.cluster }}"
-          description: The job had no owner, or the run before took too long. Run `gms why --role {{ $labels.role }}`.
+          description: The job had no owner, or the run before took too long. Run `gms why --role {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobGap
         expr: max by (cluster, role) (gms_job_gap) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.role }} may have lost a run in cluster {{ $labels.cluster }}"
-          description: Most voters lost their memory. Run `gms jobs run {{ $labels.role }}` or `gms jobs ack {{ $labels.role }}`.
+          description: Most voters lost their memory. Run `gms jobs run {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}` or `gms jobs ack {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobForgotItsRuns
         # Without any memo, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
@@ -70,7 +71,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} has not succeeded for a day in cluster {{ $labels.cluster }}"
-          description: Run `gms jobs logs {{ $labels.role }}`.
+          description: Run `gms jobs logs {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobSlow
         expr: >
@@ -87,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.role }} has been paused for a day in cluster {{ $labels.cluster }}"
-          description: Run `gms jobs resume {{ $labels.role }}`, or retire the job.
+          description: Run `gms jobs resume {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`, or retire the job.
 
   - name: gms
     rules:
@@ -208,7 +209,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.peer }} keeps going out of service in cluster {{ $labels.cluster }}"
-          description: Run `gms why {{ $labels.peer }}`, which lists each absence and its cause.
+          description: Run `gms why {{ $labels.peer | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`, which lists each absence and its cause.
 
       - alert: GmsFalseSuspicions
         expr: sum by (cluster) (increase(gms_false_suspicions_total[10m])) > 10

@@ -114,6 +114,20 @@ tests:
               summary: No host runs web in cluster orders
               description: Run `gms why --role web`.
 
+  - name: a shell obeys no name in a command
+    interval: 10s
+    input_series:
+      - series: 'gms_job_ownerless{cluster="orders",member="a",role="a;b $(c)"}'
+        values: 1x30
+    alert_rule_test:
+      - alertname: GmsJobWithoutOwner
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, role: a;b $(c), severity: critical }
+            exp_annotations:
+              summary: No host runs a;b $(c) in cluster orders
+              description: Run `gms why --role a\;b\ \$\(c\)`.
+
   - name: one crash is quiet, but a crash loop is not
     interval: 10s
     input_series:

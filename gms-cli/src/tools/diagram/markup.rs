@@ -40,14 +40,16 @@ fn lines(
     out
 }
 
-/// Characters with a meaning to Mermaid as their entity codes.
+/// Writes each sign as its entity code, unless it is known to mean nothing to Mermaid.
 fn escape_mermaid(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
+        // `wrap:` and `nowrap:` before a text are options.
+        let is_harmless = " (),+-./".contains(c) || (c == ':' && !out.is_empty() && !out.ends_with("wrap"));
         match c {
-            '#' | ';' | '<' | '>' | '"' => out.push_str(&format!("#{};", u32::from(c))),
             c if c.is_control() => out.push(' '),
-            c => out.push(c),
+            c if is_harmless || c.is_ascii_alphanumeric() || !c.is_ascii() => out.push(c),
+            c => out.push_str(&format!("#{};", u32::from(c))),
         }
     }
     out
@@ -68,4 +70,17 @@ fn escape_plantuml(text: &str) -> String {
         previous = Some(c);
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mermaid_obeys_no_name() {
+        assert_eq!(escape_mermaid("%%{init:{}}%%"), "#37;#37;#123;init:#123;#125;#125;#37;#37;");
+        assert_eq!(escape_mermaid("$$x^2$$"), "#36;#36;x#94;2#36;#36;");
+        assert_eq!(escape_mermaid("wrap:a"), "wrap#58;a");
+        assert_eq!(escape_mermaid("web-1 (10.0.0.1:7790) रिपोर्ट"), "web-1 (10.0.0.1:7790) रिपोर्ट");
+    }
 }
