@@ -28,7 +28,9 @@ pub(super) fn split(text: &str, has_user: bool) -> Result<Parts, String> {
             "it has more than 5 times: leave out the seconds or the year, or write \"@every 10s\"".into()
         );
     }
-    if has_user && !first.chars().all(|c| c.is_alphanumeric() || "._-+@$\\".contains(c)) {
+    if has_user
+        && !first.chars().all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "._-+@$\\".contains(c))
+    {
         return Err(format!("{first:?} is no user: name one before the command, or leave out --system"));
     }
     if !has_user && !rest.is_empty() && USUAL_USERS.contains(&first) {

@@ -53,7 +53,8 @@ impl Comment {
 }
 
 fn is_plain_name(name: &str) -> bool {
-    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
+    // Many scripts need marks and joiners, which Unicode does not count as letters.
+    let is_plain = name.chars().all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "-_./:@".contains(c));
     is_name(name) && is_plain && !name.starts_with(CRONTAB_PREFIX)
 }
 

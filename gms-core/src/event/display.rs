@@ -6,7 +6,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::evidence::{Verdict, rounded};
-use crate::model::label::label;
+use crate::model::label::{is_mark, label};
 
 use super::causes::{OwnSettings, lines};
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
@@ -21,6 +21,7 @@ impl fmt::Display for Event {
         // or terminal control codes.
         sentence(self).chars().try_for_each(|letter| match letter {
             '"' | '\'' | '\\' => f.write_char(letter),
+            _ if is_mark(letter) => f.write_char(letter),
             _ => write!(f, "{}", letter.escape_debug()),
         })
     }

@@ -28,6 +28,11 @@ pub(crate) fn appearance(name: &str) -> String {
     parts.collect::<Vec<_>>().join("/")
 }
 
+/// Whether it combines with the letter before it, as many vowels of Thai and Hindi do.
+pub(crate) fn is_mark(c: char) -> bool {
+    !c.is_ascii() && c.general_category_group() == GeneralCategoryGroup::Mark
+}
+
 fn is_visible(c: char) -> bool {
     // `Other` has the characters for control and formatting, and the private and unassigned ones.
     c.is_ascii_graphic() || c.general_category_group() != GeneralCategoryGroup::Other

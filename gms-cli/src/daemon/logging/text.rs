@@ -73,7 +73,11 @@ impl Visit for Parts {
             "role" => self.job = format!("{value}: "),
             // The message says the same.
             "run" if !self.is_verbose => {}
-            _ => self.record_debug(field, &value),
+            // `Debug` would also escape the marks of Thai and other scripts. `line` escapes control characters.
+            _ => {
+                let quoted = value.replace('\\', r"\\").replace('"', r#"\""#);
+                self.record_debug(field, &format_args!("\"{quoted}\""));
+            }
         }
     }
 

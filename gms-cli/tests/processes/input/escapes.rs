@@ -69,3 +69,12 @@ fn arguments_and_files_stay_text() {
     folder.write(HOSTILE, folder.read("gms.key"));
     assert_harmless(&folder.member(&format!("--key {HOSTILE}")).wait_log("uses key"));
 }
+
+#[test]
+fn every_script_stays_as_it_is() {
+    let folder = Folder::new();
+    folder.write_with_mode("crontab", 0o644, "# gms: name=रिपोर्ट\n@daily true\n");
+    folder.says("cron crontab --check", 0, "रिपोर्ट");
+    let mut run = folder.command(RUN);
+    Member::spawn("a", run.args(["--health-cmd", "echo ชื่อ; false"])).wait_log("stdout=\"ชื่อ\"");
+}
