@@ -256,8 +256,11 @@ impl Joining {
     /// token from the wall clock, so skew could make tokens go backwards.
     //= docs/protocol.md#st-10
     fn compare_clocks(&mut self, now: Timestamp, info: &ClusterInfo, out: &mut Outbox) {
-        let (own, other) = (self.joiner.clock.unix_us(now), info.unix_us);
-        let by = Duration::from_micros(own.abs_diff(other));
+        let own = self.joiner.clock.unix_us(now);
+        let other = info.unix_us;
+        // The seed has read its clock at some time since the question, so it may seem behind by that much.
+        let age = if other < own { now.since(time_of(info.asked)) } else { Duration::ZERO };
+        let by = Duration::from_micros(own.abs_diff(other)).saturating_sub(age);
         let seed = info.seat_name();
         let is_off =
             self.joiner.clock.is_set() && other != 0 && by > self.joiner.timing.removal_silence() / 4;

@@ -229,6 +229,20 @@ fn a_free_process_says_what_it_knows() {
     assert_eq!((past.token, past.seeds, past.leases_end), (Token(80), Some(seeds_of(3)), at(5_000)));
 }
 
+#[test]
+//= docs/protocol.md#st-10
+fn a_late_answer_is_no_wrong_clock() {
+    let reported = |seeds_clock_ms: u64| {
+        let mut test = Fixture::new(1);
+        test.joining.joiner.clock = WallClock::new(60_000_000, at(START));
+        let info = answer(ClusterInfo { unix_us: seeds_clock_ms * 1000, ..stranger(0) }, 0, START);
+        test.joining.joiner.seeds.note_request(info.asked);
+        test.hears(START + 3_000, &info);
+        test.joining.reported_skew
+    };
+    assert_eq!([57_000, 60_000, 63_000, 66_000].map(reported), [true, false, false, true]);
+}
+
 /// Members that let go know the list of their cluster; a near one of the command line is older.
 #[test]
 //= docs/protocol.md#st-1
