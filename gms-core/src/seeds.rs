@@ -53,6 +53,9 @@ impl SeedName {
         if let Ok(addr) = lower.parse::<std::net::SocketAddr>() {
             return Self::of_address(addr).ok_or_else(|| error(UNUSABLE));
         }
+        if lower.trim_start_matches('[').starts_with("fe80:") && lower.contains('%') {
+            return Err(error(malformed::LINK_LOCAL));
+        }
         let (host, port) =
             lower.rsplit_once(':').map_or((lower.as_str(), None), |(host, port)| (host, Some(port)));
         let port = port.map_or(Some(DEFAULT_PORT), |port| port.parse().ok().filter(|port| *port != 0));
