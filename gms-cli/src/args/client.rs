@@ -154,7 +154,7 @@ The member stays in the cluster if it answers the check.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = SUSPECT_EXAMPLES)]
 pub(crate) struct SuspectArgs {
-    /// Name or id of the member
+    /// Name, id or address of the member
     #[arg(value_name = "MEMBER")]
     pub(crate) member: String,
     /// Reason, for the log and the events of the member you ask
@@ -177,7 +177,7 @@ Without --timeout, it waits two member timeouts, and at least 10s.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = CHECK_EXAMPLES)]
 pub(crate) struct CheckArgs {
-    /// Name or id of the member
+    /// Name, id or address of the member
     #[arg(value_name = "MEMBER")]
     pub(crate) member: String,
     #[command(flatten)]
@@ -198,7 +198,7 @@ alarm in gms status.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = REMOVE_EXAMPLES)]
 pub(crate) struct RemoveArgs {
-    /// Name or id of the member
+    /// Name, id or address of the member
     #[arg(value_name = "MEMBER")]
     pub(crate) member: String,
     /// Reason to record, and to tell the member

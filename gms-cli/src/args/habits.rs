@@ -26,13 +26,15 @@ const HABITS: [(&[&str], &str, &str); 13] = [
 ];
 
 /// Foreign commands, and what follows `gms` in the tip.
-const COMMANDS: [(&[&str], &str); 8] = [
+const COMMANDS: [(&[&str], &str); 10] = [
     (&["stop", "shutdown", "quit"], "leave"),
     (&["start", "agent", "serve"], "run"),
     (&["join"], "run --join HOST"),
     (&["list", "ls", "nodes", "peers"], "members"),
     (&["info", "health"], "status"),
-    (&["monitor", "watch"], "events"),
+    (&["monitor"], "events"),
+    (&["watch"], "members --watch -- PROGRAM"),
+    (&["maint", "maintenance"], "drain, and afterwards gms undrain"),
     (&["force-leave", "kick", "evict"], "remove MEMBER"),
     (&["log", "logs"], "events, or gms jobs logs JOB"),
 ];

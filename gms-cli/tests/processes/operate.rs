@@ -153,3 +153,16 @@ fn a_gap_shows_until_it_is_acknowledged() {
 fn wait_gap(member: &Member, expected: f64) {
     until("gms_job_gap", || metric(member, "gap"), |gap| *gap == Some(expected));
 }
+
+#[test]
+fn a_command_takes_a_members_address() {
+    let cluster = Cluster::with_flags(3, FLAGS);
+    let members = [0, 1, 2].map(|n| cluster.run(n, ""));
+    wait_one_view(members.iter());
+    let address = &cluster.addrs[2];
+    expect(&members[0].http, &format!("check {address}"), 0, "alive");
+    order(&members[0], "remove 127.0.0.1 --reason test", 1, "name one");
+    order(&members[0], "remove 127.0.0.1:1 --reason test", 1, "there is no member");
+    expect(&members[0].http, &format!("remove {address} --reason test"), 0, "under way");
+    expect(&members[0].http, "why m2", 0, "test");
+}

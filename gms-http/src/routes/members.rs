@@ -1,11 +1,14 @@
 //! The routes that show the cluster's members, and that suspect, check or remove one.
 
+use std::net::SocketAddr;
+
 use gms_api::{Checked, Member, MemberAccepted, ReasonRequest, View, convert};
 use gms_core::event::{MemberRow, Status};
 use gms_core::member::MemberId;
 
 use super::call::Call;
 use super::lists::{followed_view, held_row, unknown};
+use super::past::names_for;
 use crate::app::App;
 use crate::problem::Problem;
 
@@ -68,14 +71,15 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
         return Err(wrong_reason());
     }
     let status = call.app.status().await?;
-    let has_failed = || call.app.archive.has_failed(&call.name);
-    if find(&status, &call.name).is_err() && (has_failed() || call.app.archive.lost().contains(&call.name)) {
+    let name = name_for(&call.app, &status, &call.name)?;
+    let has_failed = || call.app.archive.has_failed(&name);
+    if find(&status, &name).is_err() && (has_failed() || call.app.archive.lost().contains(&name)) {
         // The member is gone already. Recording this command makes status stop reporting it as missing.
-        let mut answer = convert::member_accepted(call.name.clone());
-        answer.untold = Some(call.app.runs.tell_removal(&status, &call.name).await);
+        let mut answer = convert::member_accepted(name.clone());
+        answer.untold = Some(call.app.runs.tell_removal(&status, &name).await);
         return Ok(answer);
     }
-    let (id, name) = other_member(&call.app, &call.name, "remove").await?;
+    let (id, name) = other_member(&call.app, &name, "remove").await?;
     call.app.control.remove(id, reason).await?;
     Ok(convert::member_accepted(name))
 }
@@ -89,9 +93,27 @@ pub(super) fn find<'a>(status: &'a Status, name: &str) -> Result<&'a MemberRow, 
     })
 }
 
+/// Returns the name of the member that `asked` stands for, if that is an address.
+///
+/// Unlike `gms why`, a command must not guess which of a host's members is meant.
+fn name_for(app: &App, status: &Status, asked: &str) -> Result<String, Problem> {
+    let names = names_for(asked, status, &app.archive)?;
+    let port = asked.parse::<SocketAddr>().ok().map(|addr| addr.port());
+    let has_other_port = |name: &str| {
+        find(status, name).is_ok_and(|row| port.is_some_and(|port| port != row.member.endpoint.addr.port()))
+    };
+    match &names[..] {
+        [only] if !has_other_port(only) => Ok(only.clone()),
+        [one, another, ..] => Err(Problem::conflict(format!(
+            "several members have had the address {asked}: name one, such as {one} or {another}"
+        ))),
+        _ => Ok(asked.into()),
+    }
+}
+
 async fn other_member(app: &App, name: &str, verb: &str) -> Result<(MemberId, String), Problem> {
     let status = app.status().await?;
-    let member = &find(&status, name)?.member;
+    let member = &find(&status, &name_for(app, &status, name)?)?.member;
     if member.id == status.me.id {
         let detail = format!("{name:?} is the member asked, which can't {verb} itself: ask another member");
         return Err(Problem::conflict(detail));

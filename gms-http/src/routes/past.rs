@@ -115,7 +115,7 @@ async fn service_story(app: &App, name: &str) -> Result<Option<Story>, Problem> 
 
 /// Returns the members that an address stands for: the present one, and then former ones, the latest first.
 /// The list is empty if `asked` is a name, which may well look like an address.
-fn names_for(asked: &str, status: &Status, archive: &Archive) -> Result<Vec<String>, Problem> {
+pub(super) fn names_for(asked: &str, status: &Status, archive: &Archive) -> Result<Vec<String>, Problem> {
     let members = status.members.iter().map(|row| &row.member);
     let is_name = archive.knows(asked) || members.clone().any(|it| it.name == asked);
     if is_name || status.view.as_ref().is_some_and(|view| view.is_job(asked)) {

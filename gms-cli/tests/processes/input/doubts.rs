@@ -73,6 +73,8 @@ fn habits_from_other_tools_get_our_form() {
         ("run -retry-join a", "write --join HOST"),
         ("stop", "write gms leave"),
         ("start", "write gms run"),
+        ("watch", "write gms members --watch"),
+        ("maint", "write gms drain"),
         ("restart", "unrecognized subcommand"),
         ("run --join dns:web", "write any:web"),
     ] {
