@@ -11,7 +11,6 @@ import java.net.ProtocolException;
 import java.net.SocketTimeoutException;
 import java.net.StandardProtocolFamily;
 import java.net.StandardSocketOptions;
-import java.net.URI;
 import java.net.UnixDomainSocketAddress;
 import java.net.UnknownHostException;
 import java.nio.channels.Channels;
@@ -47,15 +46,16 @@ final class Connection implements AutoCloseable {
         channel = isUnix ? SocketChannel.open(StandardProtocolFamily.UNIX) : SocketChannel.open();
     }
 
-    /** Connects to the socket, or else to the pinned address, or else to the URL's host. */
-    void connect(String socket, InetSocketAddress pinned, URI url, SSLContext tls, Account account) throws IOException {
+    /** Connects to the socket, or else to the pinned address, or else to the server's name. */
+    void connect(String socket, InetSocketAddress pinned, InetSocketAddress server, SSLContext tls, Account account)
+            throws IOException {
         if (socket != null) {
             channel.connect(UnixDomainSocketAddress.of(socket));
             in = new BufferedInputStream(Channels.newInputStream(channel));
             out = Channels.newOutputStream(channel);
             return;
         }
-        peer = pinned != null ? pinned : new InetSocketAddress(url.getHost(), url.getPort());
+        peer = pinned != null ? pinned : new InetSocketAddress(server.getHostString(), server.getPort());
         if (peer.isUnresolved()) {
             throw new UnknownHostException("unknown host");
         }
@@ -64,7 +64,8 @@ final class Connection implements AutoCloseable {
         // This differs from `peer` if that is a wildcard.
         account.check(stream.getLocalAddress(), (InetSocketAddress) channel.getRemoteAddress());
         if (tls != null) {
-            var secure = (SSLSocket) tls.getSocketFactory().createSocket(stream, url.getHost(), url.getPort(), true);
+            var secure = (SSLSocket) tls.getSocketFactory()
+                    .createSocket(stream, server.getHostString(), server.getPort(), true);
             SSLParameters parameters = secure.getSSLParameters();
             parameters.setEndpointIdentificationAlgorithm("HTTPS");
             secure.setSSLParameters(parameters);

@@ -18,6 +18,8 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import javax.net.ssl.SSLContext;
 
 /** Requests to one address of a member, over kept connections. Any thread may use it. */
@@ -31,6 +33,7 @@ final class Endpoint {
     private static final long IDLE_MAX = 4000;
     // A member that failed comes last for this long. Otherwise each call would wait for a frozen one.
     private static final long AVOID = 30_000;
+    private static final Pattern HOST_AND_PORT = Pattern.compile("(\\[.+]|[\\w.-]+):(\\d{1,5})");
 
     final String address;
     /** The path of the Unix socket, or null. */
@@ -64,13 +67,20 @@ final class Endpoint {
         String problem = '"' + address + "\" is not an address: use unix:PATH, HOST:PORT or https://HOST:PORT";
         try {
             URI url = new URI((address.contains("://") ? address : "http://" + address).replaceAll("/+$", ""));
-            if (url.toString().matches("https?://[^@?#]+") && url.getPort() > 0 && url.getPort() < 65_536) {
+            if (url.toString().matches("https?://[^@?#]+") && server(url) != null) {
                 return url;
             }
             throw new IllegalArgumentException(problem);
         } catch (URISyntaxException e) {
             throw new IllegalArgumentException(problem, e);
         }
+    }
+
+    /** Returns the URL's host and port, or null. {@link URI} itself knows neither in a name such as {@code gms_1}. */
+    private static InetSocketAddress server(URI url) {
+        Matcher parts = HOST_AND_PORT.matcher(String.valueOf(url.getRawAuthority()));
+        int port = parts.matches() ? Integer.parseInt(parts.group(2)) : 0;
+        return port > 0 && port < 65_536 ? InetSocketAddress.createUnresolved(parts.group(1), port) : null;
     }
 
     Session session(Route route) {
@@ -128,7 +138,7 @@ final class Endpoint {
         Connection connection = new Connection(socket != null);
         try {
             return connection.within(limit, () -> {
-                connection.connect(socket, pinned, url, tls, account);
+                connection.connect(socket, pinned, server(url), tls, account);
                 return connection;
             });
         } catch (SocketException e) {

@@ -243,6 +243,16 @@ class ClientTest {
     }
 
     @Test
+    void aHostNameMayHaveAnUnderscore() {
+        for (String address : List.of("gms_1:7780", "https://gms_1.shop_default:7780/gms", "[::1]:7780")) {
+            assertEquals(address, new Endpoint(address, null, null, 1000).address);
+        }
+        for (String address : List.of("gms_1", "gms_1:0", "gms_1:65536", ":7780", "::1:7780", "me@gms_1:7780")) {
+            assertThrows(IllegalArgumentException.class, () -> new Endpoint(address, null, null, 1000));
+        }
+    }
+
+    @Test
     void textIsReadAsTheProgramReadsIt(@TempDir Path folder) throws IOException {
         assertEquals(List.of("unix:/my run/s", "a:1", "b:2"), Text.addresses("unix:/my run/s a:1;b:2,\n"));
         for (var charset : List.of(StandardCharsets.UTF_8, StandardCharsets.UTF_16LE, StandardCharsets.UTF_16BE)) {
