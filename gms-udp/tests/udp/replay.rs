@@ -144,7 +144,9 @@ async fn recorded_traffic_changes_counters_only() {
     let (view, before) = (one.view(), one.stats().transport.dropped);
     let (datagrams, connections) =
         (tap.datagrams.lock().unwrap().clone(), tap.connections.lock().unwrap().clone());
-    assert!(datagrams.len() > 5 && connections.len() > 2, "{} and {}", datagrams.len(), connections.len());
+    // Each joiner has opened a connection. Whether it opens a second depends on timing.
+    let used = connections.iter().filter(|bytes| !bytes.is_empty()).count();
+    assert!(datagrams.len() > 5 && used >= 2, "{} and {used}", datagrams.len());
 
     let elsewhere = UdpSocket::bind("127.0.0.3:0").await.unwrap();
     for datagram in &datagrams {
