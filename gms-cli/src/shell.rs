@@ -57,14 +57,6 @@ pub(crate) fn commands(masked: &str) -> impl Iterator<Item = Vec<&str>> {
     all.filter(|words| words.first().is_some_and(|word| word.parse::<u8>().is_err()))
 }
 
-/// Whether it starts a process with `&`, and does not wait for it.
-pub(crate) fn leaves_work(masked: &str) -> bool {
-    // Without these operators, any remaining `&` starts a background process.
-    let signs =
-        ["&&", ">&", "<&", "|&", "&>"].iter().fold(masked.to_owned(), |text, it| text.replace(it, " "));
-    signs.contains('&') && !commands(masked).any(|words| words[0] == "wait")
-}
-
 /// Whether the byte at `offset` is in the value of a `NAME=VALUE`, also in the script of `sh -c`.
 pub(crate) fn is_in_value(command: &str, offset: usize) -> bool {
     const SEPARATORS: [char; 5] = [' ', '\t', ';', '&', '|'];

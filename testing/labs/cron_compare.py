@@ -28,6 +28,7 @@ DEADLINE_S = 300
 # Each case is a file of the folder. `JOB` stands for the times and a user, and $OUT names a file to write.
 SAME = {
     "user": "JOB id",
+    "background": "# gms: stop-timeout=1ms\nJOB (sleep 2; echo late; touch $OUT) &",
     "root": "* * * * * root id; pwd",
     "home": "JOB pwd; echo $HOME $LOGNAME",
     "other-home": "HOME=/usr\nJOB pwd",
@@ -82,10 +83,6 @@ DIFFERENT = {
     "wrong-line": ("0 25 * * * ann true\nJOB echo a", "A wrong line"),
     "no-newline": ("JOB echo a", "A file without its last newline"),
     "crlf": ("JOB echo a\r", "A carriage return"),
-    "background": (
-        "# gms: stop-timeout=1ms\nJOB (sleep 15; touch $OUT) &",
-        "A job may leave processes",
-    ),
     "reboot": ("@reboot ann echo a", "`@reboot`"),
     "every": ("@every 1m ann echo a", "The shortest period"),
     "pam": ("JOB ulimit -n", "A job gets a PAM session"),

@@ -51,9 +51,11 @@ pub(crate) struct ScheduleArgs {
     /// Exit codes that count as 0, such as 1,24
     #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
     pub(crate) success_codes: Option<ExitCodes>,
-    /// Wait for the processes that the program leaves in the background, instead of killing them
-    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_parser = BoolishValueParser::new(), hide_short_help = true)]
-    pub(crate) wait_for_background: bool,
+    /// Wait for the processes that the program leaves in the background [default: true with --schedule]
+    ///
+    /// Otherwise gms kills them, and the program has failed. Those of a scheduled run get --stop-timeout first.
+    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    pub(crate) wait_for_background: Option<bool>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

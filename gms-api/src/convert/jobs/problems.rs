@@ -228,7 +228,7 @@ impl Problems {
                 let run = words::run(run);
                 let what =
                     format!("{name} left work in the background in {run} (exit {code}), and gms killed it");
-                let cure = "keep the work in the foreground, or give the job the option wait-for-background";
+                let cure = "keep the work in the foreground, or set the job's wait-for-background to true";
                 list.push(warning("job_failing", &what, &format!("{cure}; then {rerun_or_ack}")));
             }
             Some((run, Outcome::Cancelled)) => {

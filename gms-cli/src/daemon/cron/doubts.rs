@@ -14,21 +14,11 @@ const HOUSEKEEPING: &str = "cron.hourly cron.daily cron.weekly cron.monthly anac
 pub(super) fn of_command(task: &Task) -> impl Iterator<Item = &'static str> {
     // `masked` hides quoted text, so signs in it are real shell syntax.
     let (command, masked) = (&task.entry.command, shell::masked(&task.entry.command));
-    let commands: Vec<_> = shell::commands(&masked).collect();
     let is_housekeeping =
         |word: &&str| is_among(HOUSEKEEPING, word.trim_end_matches('/').rsplit('/').next().unwrap_or(word));
-    let rules = [
-        (
-            shell::leaves_work(&masked) && task.entry.options.wait_for_background != Some(true),
-            "gms kills what a command leaves in the background, after stop-timeout: \
-             run it in the foreground, or write # gms: wait-for-background above the line",
-        ),
-        (
-            commands.iter().flatten().any(is_housekeeping),
-            "every host needs this for itself, and gms runs it on only one: leave the line in cron",
-        ),
-    ];
-    rules.into_iter().filter(|(applies, _)| *applies).map(|(_, doubt)| doubt).chain(outside::warning(command))
+    let is_for_each_host = shell::commands(&masked).any(|words| words.iter().any(is_housekeeping));
+    let doubt = "every host needs this for itself, and gms runs it on only one: leave the line in cron";
+    is_for_each_host.then_some(doubt).into_iter().chain(outside::warning(command))
 }
 
 /// Warns of a missing home or program. Only `--check` looks here, because their file system may hang.

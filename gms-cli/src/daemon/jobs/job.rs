@@ -31,7 +31,7 @@ use crate::shell::bash;
 
 /// The default of `--stop-timeout`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// No time limit, for `--wait-for-background`. `Duration::MAX` would overflow the milliseconds that the
+/// No time limit for work in the background. `Duration::MAX` would overflow the milliseconds that the
 /// supervising helper processes read.
 const FOR_EVER: Duration = Duration::from_millis(u64::MAX);
 /// The variables that describe one job. A `gms lead` that its program starts must not take them for its own.
@@ -162,8 +162,13 @@ impl Job {
 
     fn set_schedule(&mut self, spec: ScheduleSpec, scheduled: Scheduled) {
         (self.spec.kind, self.kind) = (JobKind::Scheduled(spec), Kind::Scheduled(scheduled));
-        // Scripts for cron often end before their `tee` or `sendmail`.
-        (self.program.linger, self.program.captures_output) = (self.program.stop_timeout, true);
+        self.program.captures_output = true;
+    }
+
+    /// Lets a run last until its work in the background ends, unless `waits` says no.
+    pub(super) fn wait_for_background(&mut self, waits: Option<bool>) {
+        // Even then it gets some time, because scripts often end before their `tee` or `sendmail`.
+        self.program.linger = if waits == Some(false) { self.program.stop_timeout } else { FOR_EVER };
     }
 
     pub(crate) fn of_lead(args: &LeadArgs) -> Result<Self, Failure> {
@@ -202,8 +207,9 @@ impl Job {
             };
             job.set_schedule(spec, scheduled);
         }
-        if when.wait_for_background {
-            job.program.linger = FOR_EVER;
+        // A service that has crashed must start again, although its workers live on.
+        if job.scheduled().is_some() || when.wait_for_background == Some(true) {
+            job.wait_for_background(when.wait_for_background);
         }
         Ok(job)
     }
@@ -251,9 +257,7 @@ impl Job {
             ..scheduled.spec(options.attempts, options.no_retry == Some(true))
         };
         job.set_schedule(spec, scheduled);
-        if options.wait_for_background == Some(true) {
-            job.program.linger = FOR_EVER;
-        }
+        job.wait_for_background(options.wait_for_background);
         job
     }
 

@@ -127,7 +127,6 @@ fn check_warns_of_what_was_not_meant() {
         ("@daily sleep $((RANDOM % 30))", "first %"),
         ("@daily git log --format=%h", "first %"),
         ("@daily echo 'a", "not closed"),
-        ("@daily ./work >log 2>&1 &", "wait-for-background"),
         ("@daily some-user ./work", "add --system"),
         ("@daily /no/such/program", "can't be run"),
         ("@daily cd / && run-parts /etc/cron.daily", "every host needs"),
@@ -143,7 +142,7 @@ fn check_warns_of_what_was_not_meant() {
         "@daily echo 'a&b' \\& >&2 && ./a 2>&1 # R&D's\n@daily ./a & ./b & wait\n@daily sh -c 'A=b rake'",
         "is correct",
     );
-    check("# gms: wait-for-background\n@daily ./work &", "is correct");
+    check("@daily ./work >log 2>&1 &", "is correct");
     host.expect("TZ=Europe/Berlim gms cron b --check", 0, "knows no zone TZ=Europe/Berlim");
 }
 

@@ -92,10 +92,19 @@ fn a_run_that_died_is_listed() {
 }
 
 #[test]
+fn a_run_lasts_until_its_background_work_ends() {
+    both_ways(|host, lead| {
+        let _job = start(host, &format!("{} --stop-timeout 10ms", lead("b")), "(sleep 1; echo late) &");
+        host.expect("gms roles run x --wait", 0, "succeeded");
+        host.expect("gms roles logs x", 0, "\nlate\n");
+    });
+}
+
+#[test]
 fn killed_work_is_reported() {
     both_ways(|host, lead| {
-        let _job =
-            start(host, &format!("{} --stop-timeout 10ms --retries 3 {HOOK}", lead("b")), "sleep 1000 &");
+        let flags = "--wait-for-background=false --stop-timeout 10ms --retries 3";
+        let _job = start(host, &format!("{} {flags} {HOOK}", lead("b")), "sleep 1000 &");
         host.expect("gms roles run x --wait", 0, "left work in the background");
         host.wait_for("notices", "killed 0\n");
         host.expect("gms status", 1, "wait-for-background");
@@ -108,7 +117,7 @@ fn killed_work_is_reported() {
 fn a_trusted_exit_code_covers_no_background_work() {
     let host = Host::start();
     let script = r#"(while kill -0 $$; do sleep 0.05; done; eval "$WORK") &"#;
-    let job = start(&host, "gms lead x --at $GMS_AT --trust-exit-code --wait-for-background", script);
+    let job = start(&host, "gms lead x --at $GMS_AT --trust-exit-code", script);
     run(&host);
     job.signal(Signal::TERM);
     assert_eq!(ended(&host)["outcome"], "stopped");
@@ -117,7 +126,7 @@ fn a_trusted_exit_code_covers_no_background_work() {
 #[test]
 fn a_line_waits_and_names_its_success_codes() {
     let host = Host::start();
-    let options = "# gms: name=x success-codes=1,24, wait-for-background stop-timeout=10ms";
+    let options = "# gms: name=x success-codes=1,24, stop-timeout=10ms";
     host.write("jobs", format!("MAILTO=\"\"\n{options}\n@yearly (sleep 1; echo late) & exit 24\n"));
     host.expect("sed s/1,24/1,256/ jobs > bad; ! gms cron --check bad", 0, "from 0 to 255");
     let _cron = host.spawn("gms cron jobs --at $GMS_AT");
