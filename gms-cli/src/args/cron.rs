@@ -129,7 +129,7 @@ pub(crate) struct JobOptions {
     /// How long the program may take to end after SIGTERM [default: 10s]
     #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) stop_timeout: Option<Duration>,
-    /// Don't repeat a run whose host failed
+    /// Don't repeat a run that a failure or a stop of its host cut short
     #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
     pub(crate) no_retry: Option<bool>,
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM [default: 0s]

@@ -33,7 +33,7 @@ pub(crate) struct ScheduleArgs {
     /// It is tried again if it fails or takes more than 30s.
     #[arg(long, env = "GMS_ON_FAILURE", value_name = "COMMAND", value_parser = notice_command, hide_short_help = true)]
     pub(crate) on_failure: Option<String>,
-    /// Don't repeat a scheduled run whose host failed
+    /// Don't repeat a scheduled run that a failure or a stop of its host cut short
     ///
     /// By default the next owner starts it again, up to three attempts in all. For a program that fails, see --retries.
     #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_parser = BoolishValueParser::new(), hide_short_help = true)]

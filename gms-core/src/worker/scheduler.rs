@@ -258,8 +258,14 @@ impl Scheduler {
         }
         self.run.took_ms = at.since(self.started_at).as_millis().try_into().ok();
         self.planner.took_ms = self.run.took_ms;
+        let has_begun = !matches!(ended, Ended::NotStarted | Ended::Unstartable(_));
         let (outcome, entry) = match end {
             RunEnd::Finished(outcome) => (Some(outcome), self.planner.finish(outcome)),
+            // A repeat is worse for this job than a lost run, whatever has cut the run short.
+            //= docs/protocol.md#sc-4
+            RunEnd::Stopped if has_begun && job.spec.attempts <= 1 => {
+                (None, self.planner.finish(Outcome::Interrupted))
+            }
             RunEnd::Stopped => (None, self.planner.stop()),
             RunEnd::Interrupted => (None, None),
         };
@@ -267,7 +273,7 @@ impl Scheduler {
             job.outbox.put_result(entry);
         }
         *job.program = Program::Idle;
-        if !matches!(ended, Ended::NotStarted | Ended::Unstartable(_)) {
+        if has_begun {
             *job.program = Program::Recording;
             cx.emit(JobOutput::Record(self.run, end));
         }

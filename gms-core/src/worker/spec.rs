@@ -102,7 +102,7 @@ pub struct ScheduleSpec {
     /// The scheduled times.
     pub calendar: Arc<dyn Calendar>,
     /// How many times a run may start if its hosts keep failing. There is a limit because the run
-    /// itself may be what brings them down.
+    /// itself may be what brings them down. With 1, a run that a stop cuts short is not repeated either.
     pub attempts: u32,
     /// How often a failed run is repeated.
     pub retries: u32,

@@ -158,13 +158,15 @@ fn drain_and_leave_wait_for_a_run() {
 fn a_planned_stop_costs_no_attempt() {
     both_ways(|host, lead| {
         let schedule = once_soon();
-        let start = |name| host.spawn(&format!("{} {schedule} --no-retry {PROGRAM}", lead(name)));
-        let mut first = start("b");
-        host.program(0);
-        assert!(first.end_by(Signal::TERM).success());
+        let start = |name| host.spawn(&format!("{} {schedule} {PROGRAM}", lead(name)));
+        for (nth, name) in ["b", "c", "d"].into_iter().enumerate() {
+            let mut job = start(name);
+            host.program(nth);
+            assert!(job.end_by(Signal::TERM).success());
+        }
         assert_eq!(journal(host, "ended")["outcome"], "stopped");
-        let _second = start("c");
-        assert_eq!(runs(host, 2)[1].1, 2);
+        let _last = start("e");
+        assert_eq!(runs(host, 4)[3].1, 4);
     });
 }
 

@@ -92,6 +92,22 @@ fn no_retry_allows_one_attempt() {
     assert_eq!(runs(&host, 1).len(), 1);
 }
 
+//= docs/protocol.md#sc-4
+#[test]
+fn no_retry_holds_after_a_stop() {
+    both_ways(|host, lead| {
+        let flags = format!("--no-retry --on-failure 'echo $GMS_OUTCOME >> notices' {}", once_soon());
+        let start = |name| host.spawn(&format!("{} {flags} {PROGRAM}", lead(name)));
+        let mut first = start("b");
+        host.program(0);
+        assert!(first.end_by(Signal::TERM).success());
+        let _next = start("c");
+        wait_until("the run has a fate", || !host.read("notices").is_empty() || runs(host, 1).len() > 1);
+        assert_eq!(runs(host, 1).len(), 1);
+        host.wait_for("notices", "interrupted");
+    });
+}
+
 #[test]
 fn a_handover_lets_the_run_finish() {
     both_ways(|host, lead| {

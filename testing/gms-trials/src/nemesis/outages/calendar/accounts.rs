@@ -94,7 +94,8 @@ impl Calendar {
                 if is_needless && (next.is_some() || slot.is_reported_lost()) {
                     excuse = self.excuse_short_timeout("was cut short needlessly")?;
                 }
-                cuts += u32::from(!is_planned);
+                let counts_stops = policy.has_no_retry && !self.has_older_build;
+                cuts += u32::from(!is_planned || counts_stops);
                 if next.is_some() && cuts >= policy.attempts() {
                     return Err("was cut short, and repeated more often than its job allows");
                 }

@@ -245,9 +245,11 @@ fn retries_follow_their_options() {
 }
 
 #[test]
-fn no_retry_repeats_only_after_a_planned_stop() {
+fn no_retry_repeats_nothing() {
     let repeated = Story { lines: &[&[FIRST[0]], &RETRY], ..Story::with(|it| it.has_no_retry = true) };
-    Story { outage: Some((6, 9, Cause::StopOfAll)), ..repeated }.holds();
+    let stopped = Story { outage: Some((6, 9, Cause::StopOfAll)), ..repeated };
+    stopped.breaks("repeated more often");
+    Story { operate: Some(|it| it.has_older_build = true), ..stopped }.holds();
     let killed = Story { outage: Some((6, 9, Cause::Fault)), ..repeated };
     killed.breaks("repeated more often");
     let given_up = Story { lines: &[&[FIRST[0]]], notices: &[(9, 6, "1 interrupted - 1")], ..killed };
