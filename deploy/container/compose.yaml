@@ -14,8 +14,6 @@ x-member: &member
     GMS_JOIN: a,b,c
     GMS_KEY: /etc/gms/key
     GMS_STATE_DIR: /var/lib/gms
-    GMS_DURABLE_SCHEDULES: "true"
-    GMS_HISTORY_FILE: /var/lib/gms/history
   depends_on:
     keygen: { condition: service_completed_successfully }
   restart: unless-stopped

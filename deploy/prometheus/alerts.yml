@@ -57,7 +57,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Cluster {{ $labels.cluster }} has forgotten the runs of {{ $labels.role }}
-          description: Check whether a run was due while the voters were down. Start them with --durable-schedules.
+          description: Check whether a run was due while the voters were down. Start them with --state-dir, which makes schedules durable.
 
       - alert: GmsJobNoSuccess
         # A job that runs less than daily is judged only after a run has started, and not during its first.

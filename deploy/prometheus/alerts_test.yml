@@ -218,7 +218,7 @@ tests:
           - exp_labels: { cluster: orders, role: backup, severity: warning }
             exp_annotations:
               summary: Cluster orders has forgotten the runs of backup
-              description: Check whether a run was due while the voters were down. Start them with --durable-schedules.
+              description: Check whether a run was due while the voters were down. Start them with --state-dir, which makes schedules durable.
 
   - name: a run hangs
     interval: 1m

@@ -270,7 +270,10 @@ class Package(Systemd):
         self.assertEqual(host.sh(f"systemd-analyze verify --man=no {units} 2>&1"), "")
         self.assertEqual(host.sh("stat -c %U /var/lib/gms"), "gms")
         self.until(host.can, "cd /var/lib/gms; test -s memo.a && test -s history")
-        host.sh(f"grep -z GMS_DURABLE_SCHEDULES=true /proc/{host.show('gms', 'MainPID')}/environ")
+        self.assertNotRegex(host.sh("cat /etc/default/gms"), "DURABLE|HISTORY")
+        request = r"printf 'GET /v1/config HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n'"
+        config = host.sh(f"exec 3<>/dev/tcp/127.0.0.1/7780; {request} >&3; cat <&3")
+        self.assertRegex(config, '"durable_schedules": ?true')
         host.sh("gms demo --members 3")
 
     def check_job_settings(self, host: Host) -> None:

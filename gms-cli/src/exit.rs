@@ -148,7 +148,7 @@ pub(crate) fn no_thread(error: std::io::Error) -> Failure {
 pub(crate) fn config_sentence(error: &ConfigError) -> String {
     match error {
         ConfigError::NotWithMembersOnly("durable-schedules") => {
-            format!("{error} (the package sets GMS_DURABLE_SCHEDULES in /etc/default/gms)")
+            format!("{error} (/etc/default/gms may set GMS_DURABLE_SCHEDULES)")
         }
         ConfigError::ClusterName(_)
         | ConfigError::Voters(_)

@@ -165,7 +165,8 @@ def many_joins_over_quic(lab: Lab) -> None:
 @scenario
 def many_joins(lab: Lab) -> None:
     """Three replicas stay. The others come ten at a time with new names and ports, and two of them vote."""
-    lab.flags = f"{DISK} --voters 5"
+    # The history has a limit of its own, which it would not reach here.
+    lab.flags = f"{DISK} --voters 5 --history-file /dev/null"
     # libfaketime leaves files in /dev/shm. The service's lines must keep the true time.
     sh("mount -t tmpfs none /dev/shm; echo +0 >clock")
     lab.service = f'exec env -u LD_PRELOAD bash -c {shlex.quote(lab.service)} "$0"'

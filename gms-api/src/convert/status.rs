@@ -195,7 +195,7 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     if status.view.as_deref().filter(has_scheduled_job).and_then(schedules) == Some(IN_MEMORY) {
         let all = if voters.is_some() { "replicas" } else { "voters" };
         let what = "Schedules live in memory, so a run can be lost when most voters restart together.";
-        let next = format!("start the {all} with --state-dir and --durable-schedules");
+        let next = format!("start the {all} with --state-dir, and without --durable-schedules=false");
         notes.push(warning("schedules_in_memory", what, &next));
     }
     if !status.is_stale() {

@@ -117,7 +117,7 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
         let mut next = format!("start {} more of the replicas, or lower --voters on all", wanted - eligible);
         if view.members.len() > eligible {
             next += "; a member gets no vote with --voters 0, a broken --state-dir, or without the voters' \
-                     --durable-schedules";
+                     durable schedules, which need --state-dir";
         }
         problems.push(Warning::new("too_few_voters", what, next));
     }

@@ -195,6 +195,17 @@ impl RunArgs {
         }
     }
 
+    /// Whether the member asks for durable schedules.
+    pub(crate) fn wants_durable_schedules(&self) -> bool {
+        let member = &self.member;
+        member.durable_schedules.unwrap_or_else(|| member.state_dir.is_some() && !member.members_only)
+    }
+
+    /// The file of `--history-file`, or else the one in the state directory.
+    pub(crate) fn history_file(&self) -> Option<PathBuf> {
+        self.outside.history_file.clone().or_else(|| Some(self.member.state_dir.as_ref()?.join("history")))
+    }
+
     /// Whether the member asks for real-time priority and locked memory.
     pub(crate) fn wants_realtime(&self) -> bool {
         self.realtime.unwrap_or_else(|| self.timing.profile == Some(ProfileName::Fast))
@@ -305,12 +316,12 @@ pub(crate) struct MemberArgs {
     /// `$XDG_STATE_HOME/gms`, if it can.
     #[arg(long, env = "GMS_STATE_DIR", value_name = "DIR", value_parser = PathBufValueParser::new().try_map(values::new_folder), hide_short_help = true)]
     pub(crate) state_dir: Option<PathBuf>,
-    /// Sync each scheduled run to disk, so that schedules survive a restart of all hosts
+    /// Sync each scheduled run to disk, so that schedules survive a restart of all hosts [default: true with --state-dir]
     ///
     /// Needs `--state-dir`, and counts once a majority of the voters has it. Runs then wait while a
     /// majority can't write.
-    #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_parser = BoolishValueParser::new(), hide_short_help = true)]
-    pub(crate) durable_schedules: bool,
+    #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    pub(crate) durable_schedules: Option<bool>,
 }
 
 /// How people and programs watch and control this member.
@@ -382,10 +393,10 @@ pub(crate) struct OutsideArgs {
     /// Write every protocol message to this file, as JSON lines
     #[arg(long, env = "GMS_TRACE", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::new_file), hide_short_help = true)]
     pub(crate) trace: Option<PathBuf>,
-    /// File that keeps the past, for `gms why` and `gms history` after a restart
+    /// File that keeps the past, for `gms why` and `gms history` after a restart [default: history in --state-dir]
     ///
-    /// Without it, a member only knows what happened since it started. The file and FILE.old together stay
-    /// below 17 MB. So do FILE.absences.gms and its older part.
+    /// Without a file, or with /dev/null, a member only knows what happened since it started. The file and
+    /// FILE.old together stay below 17 MB. So do FILE.absences.gms and its older part.
     #[arg(long, env = "GMS_HISTORY_FILE", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(values::new_file), hide_short_help = true)]
     pub(crate) history_file: Option<PathBuf>,
     /// Tell systemd that the service is ready as soon as its ports are open

@@ -128,7 +128,8 @@ struct Crontabs {
 
 impl Crontabs {
     fn start() -> Self {
-        let flags = "--durable-schedules --member-timeout 3s --log error --state-dir state/m{n}";
+        // The history has a limit of its own, which it would not reach here.
+        let flags = "--member-timeout 3s --log error --state-dir state/m{n} --history-file /dev/null";
         let mut tabs = Self { crons: [None, None, None], cluster: Cluster::with_flags(3, flags) };
         (0..3).for_each(|n| fs::create_dir_all(tabs.folder(n)).unwrap());
         tabs.start_members();

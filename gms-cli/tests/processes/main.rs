@@ -51,6 +51,7 @@ mod services_shown;
 mod set_seeds;
 mod shared_folder;
 mod simulate;
+mod state_dir;
 mod status;
 mod support;
 mod task_limit;

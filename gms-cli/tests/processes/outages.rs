@@ -4,7 +4,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::support::*;
 
-const DURABLE: &str = "--durable-schedules";
+/// A state directory is enough.
+const DURABLE: &str = "";
 const FLAGS: &str = "--member-timeout 1s --log warn,gms::schedule=info --state-dir m{n}";
 const JOB: &str = "GET /v1/roles/job";
 
@@ -20,7 +21,7 @@ fn a_durable_time_runs_late_and_once() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn without_durability_the_time_is_a_gap() {
-    let outage = Outage::stopped_before_a_time(3, "");
+    let outage = Outage::stopped_before_a_time(3, "--durable-schedules=false");
     outage.expect_a_gap(&outage.start());
 }
 
@@ -64,7 +65,7 @@ fn a_directory_that_0_1_2_has_used_leaves_a_gap() {
 
 #[test]
 fn durable_schedules_need_a_state_directory() {
-    ends_with(2, &["run", "--bind", "127.0.0.1:0", "--http", "off", DURABLE], &["needs --state-dir"]);
+    ends_with(2, &words("run --bind 127.0.0.1:0 --http off --durable-schedules"), &["needs --state-dir"]);
 }
 
 /// Seeds with one job, which is due once at `due` and then not for an hour.

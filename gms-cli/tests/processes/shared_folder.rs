@@ -24,7 +24,7 @@ fn assert_intact(cluster: &Cluster, mut member: Member, files: &[&str]) {
 
 #[test]
 fn a_seed_leaves_a_hooks_files_alone() {
-    let files = ["members", "members.new", "seat", "lock", "runs/1.json"];
+    let files = ["members", "members.new", "seat", "lock", "runs/1.json", "history"];
     let (cluster, member) = start_among(&files, "--state-dir .");
     let mut lead = gms(&["lead", "tick", "--schedule", "@every 1s", "--at", &member.http, "--", "true"]);
     let mut lead = Guard::piped(&mut lead);

@@ -63,6 +63,7 @@ pub struct Builder {
     members_only: bool,
     member_timeout: Option<Duration>,
     state_dir: Option<PathBuf>,
+    durable_schedules: Option<bool>,
     /// The folder for default directories.
     state_home: Option<PathBuf>,
     token_file: Option<PathBuf>,
@@ -95,6 +96,7 @@ impl Builder {
             members_only: false,
             member_timeout: None,
             state_dir: None,
+            durable_schedules: None,
             state_home: None,
             token_file: None,
             advertise: None,
@@ -266,20 +268,21 @@ impl Builder {
     /// created if it is missing.
     ///
     /// A stored list wins over [`join`](Self::join), so [`Gms::step_seeds`] needs no restarts. Each
-    /// member needs its own directory, on a disk that outlasts a reboot.
+    /// member needs its own directory, on a disk that outlasts a reboot. It makes schedules
+    /// [durable](Self::durable_schedules).
     pub fn state_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.setup.stores_seeds = true;
         self.state_dir = Some(path.into());
         self
     }
 
-    /// Asks for schedules that survive a restart of every member and a power cut. This needs a
-    /// [state directory](Self::state_dir).
+    /// Sets whether schedules survive a restart of every member and a power cut. This needs a
+    /// [state directory](Self::state_dir), and is the default with one.
     ///
     /// It takes effect once a majority of the seeds enables it. Each scheduled run then waits until
     /// a majority has synced it.
     pub const fn durable_schedules(mut self, durable: bool) -> Self {
-        self.setup.durable_schedules = durable;
+        self.durable_schedules = Some(durable);
         self
     }
 
@@ -640,6 +643,7 @@ impl Builder {
             fault: fault.into(),
         })?;
         setup.stores_seeds &= !self.members_only;
+        setup.durable_schedules = self.durable_schedules.unwrap_or(setup.stores_seeds);
         if setup.durable_schedules && !setup.stores_seeds {
             return Err(ConfigError::NoStateDir.into());
         }
@@ -662,7 +666,7 @@ impl Builder {
             return Err(ConfigError::MembersOnlyName(name.clone()));
         }
         let conflicts = [
-            ("durable-schedules", self.setup.durable_schedules),
+            ("durable-schedules", self.durable_schedules == Some(true)),
             ("trust-dns", self.trust_dns.is_some()),
             ("seat", self.seat.is_some()),
         ];

@@ -27,7 +27,7 @@ use crate::wire::v3::{self, Extension};
 /// What a member publishes in the view about its state directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Storage {
-    /// Whether the member runs with `--durable-schedules`. This is its vote on the setting.
+    /// Whether the member asks for durable schedules. This is its vote on the setting.
     pub(crate) wants_durable: bool,
     /// The newest view whose schedules this incarnation has synced.
     pub(crate) synced: Token,

@@ -153,13 +153,13 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.tls_ca = file(&args.quic.tls_ca);
     config.token_file = file(&args.member.token_file);
     config.state_dir = file(&args.member.state_dir);
-    config.durable_schedules = Some(args.member.durable_schedules);
+    config.durable_schedules = Some(args.wants_durable_schedules());
     config.has_health_check = args.service.check().map(|_| true);
     config.http_secret = file(&args.outside.http_secret);
     config.http_cert = file(&args.outside.http_cert);
     config.on_event = file(&args.outside.on_event);
     config.trace = file(&args.outside.trace);
-    config.history_file = file(&args.outside.history_file);
+    config.history_file = file(&args.history_file());
     config
 }
 

@@ -7,6 +7,7 @@ mod access;
 mod binding;
 mod doctor;
 mod health;
+mod history;
 mod http;
 mod notify;
 mod on_event;
@@ -140,9 +141,7 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
         opened => opened?,
     };
     make_state_dir(args);
-    if let Some(file) = &args.outside.history_file {
-        options = options.history_file(file)?;
-    }
+    options = history::open(args, options)?;
     // Records of runs and members go into the state directory, or else beside the history file.
     let beside_history = || Some(args.outside.history_file.as_ref()?.with_added_extension("runs"));
     if let Some(folder) = args.member.state_dir.as_ref().map(|dir| dir.join("runs")).or_else(beside_history)
@@ -187,7 +186,7 @@ fn make_state_dir(args: &RunArgs) {
     let Some(dir) = args.member.state_dir.as_ref().and_then(|dir| std::path::absolute(dir).ok()) else {
         return;
     };
-    let files = [&args.outside.history_file, &args.outside.trace, &args.member.token_file];
+    let files = [&args.history_file(), &args.outside.trace, &args.member.token_file];
     if !files.into_iter().flatten().any(|file| crate::files::is_in(file, &dir)) {
         return;
     }

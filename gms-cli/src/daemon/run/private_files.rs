@@ -24,7 +24,7 @@ pub(crate) fn take_private_files(
     let state_dir =
         if is_other_user && may_not_read_state(args) { args.member.state_dir.take() } else { None };
     // This flag would be refused without the state directory.
-    args.member.durable_schedules &= state_dir.is_none();
+    args.member.durable_schedules.take_if(|_| state_dir.is_some());
     let (quic, outside) = (&mut args.quic, &mut args.outside);
     let named = [
         &mut args.key,

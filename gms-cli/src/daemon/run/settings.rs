@@ -83,7 +83,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         .raise_seed_priority(true)
         .access(operators::access(&args.outside))
         .members_only(args.member.members_only)
-        .durable_schedules(args.member.durable_schedules)
+        .durable_schedules(args.wants_durable_schedules())
         .rejoin(!args.member.no_rejoin);
     if let Some(home) = state_home() {
         builder = gms_core::internal::state_home(builder, home.join("gms"));
@@ -111,7 +111,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
     }
     if let Some(dir) = &args.member.state_dir {
         builder = builder.state_dir(dir);
-    } else if args.member.durable_schedules && !args.member.members_only {
+    } else if args.wants_durable_schedules() && !args.member.members_only {
         return Err(Failure::usage(
             "--durable-schedules needs --state-dir: name a directory on a disk that outlasts a reboot",
         ));

@@ -130,7 +130,7 @@ fn dead_services_are_missed_after_a_power_cut() {
     let hosts = [lead("shop", &first, 0), lead("shop", &second, 1)];
     lead("lonely", &first, 0).end_by(Signal::KILL);
     wait_until("the disk has both services", || {
-        let files = fs::read_dir(&dir).unwrap().filter_map(|it| fs::read(it.ok()?.path()).ok());
+        let files = ["memo.a", "memo.b"].into_iter().filter_map(|it| fs::read(dir.path().join(it)).ok());
         files
             .map(|it| String::from_utf8_lossy(&it).into_owned())
             .any(|it| it.contains("shop") && it.contains("lonely"))

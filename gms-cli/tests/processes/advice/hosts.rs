@@ -124,7 +124,8 @@ fn a_returning_seed_revives_no_forgotten_service() {
     expect(at, "jobs forget web", 0, "");
     let _third = start(2);
     wait(at, "the seed's snapshot is read", |health, _| {
-        health.quorum.reachable == 3 && health.schedules.is_none() && health.jobs.is_empty()
+        let is_restoring = health.schedules.as_deref() == Some("restoring");
+        health.quorum.reachable == 3 && !is_restoring && health.jobs.is_empty()
     });
 }
 

@@ -54,7 +54,10 @@ fn a_member_is_ready_but_refuses_all_work() {
     }
     assert_eq!(member.end_by(Signal::TERM), Some(0));
     assert_eq!(dir.read("state/seeds"), "not even read");
-    assert_eq!(cluster.path("state").read_dir().unwrap().count(), 1);
+    let mut files =
+        Vec::from_iter(cluster.path("state").read_dir().unwrap().map(|it| it.unwrap().file_name()));
+    files.sort();
+    assert_eq!(files, ["history", "history.absences.gms", "seeds"]);
 }
 
 #[test]
