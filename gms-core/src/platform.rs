@@ -1,4 +1,4 @@
-//! The clock and the kernel's timers, on Linux and elsewhere.
+//! The clock, the kernel's timers and reserved disk space, on Linux and elsewhere.
 //!
 //! Each crate keeps such differences in a module of this name. `--cfg gms_portable` selects the
 //! code for other systems on Linux too, so that tests can run it. It is not a Cargo feature,
@@ -23,6 +23,11 @@ mod system {
     /// The time since the machine started, sleep included.
     pub(crate) fn uptime() -> Duration {
         rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default()
+    }
+
+    /// Gives `file` the disk space for its first `bytes`, and keeps its length.
+    pub(crate) fn allocate(file: &std::fs::File, bytes: u64) -> std::io::Result<()> {
+        Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)?)
     }
 
     /// A `timerfd`.
@@ -109,6 +114,10 @@ mod system {
             _ => libc::CLOCK_MONOTONIC,
         };
         ClockId::from_raw(clock).now().expect("the system has this clock").into()
+    }
+
+    pub(crate) fn allocate(_: &std::fs::File, _: u64) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::Unsupported.into())
     }
 
     /// There is no `timerfd`, so the event loop uses Tokio's timers.

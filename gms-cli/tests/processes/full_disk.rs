@@ -1,4 +1,4 @@
-//! A member starts on a full disk, because it needs none of its files to take part.
+//! A member starts on a full disk, because it needs none of its files to take part. Its jobs have reserved room.
 
 use crate::support::*;
 
@@ -30,4 +30,31 @@ fn a_member_starts_on_a_full_disk() {
             member.wait_answer("GET /v1/status", |health| health.to_string().contains("No space left"));
         }
     }
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn jobs_that_are_added_on_a_full_disk_are_durable() {
+    gms_lab::require(&["unshare", "-rm", "true"]);
+    let cluster = Cluster::with_flags(1, "--member-timeout 10s --log warn --state-dir disk --socket s");
+    let script = r#"mkdir disk; mount -t tmpfs -o size=8m none disk; exec "$0" run "$@""#;
+    let mut command = build("unshare", &["-rm", "sh", "-ec", script]);
+    command.arg(gms(&[]).get_program());
+    let mut member = Member::spawn("m0", cluster.member(command, 0, "--durable-schedules"));
+    member.wait_lease();
+    // Only the member's own namespace has that file system.
+    let disk = PathBuf::from(format!("/proc/{}/cwd/disk", member.pid()));
+    wait_until("the first snapshot is stored", || disk.join("format").exists());
+    fs::write(disk.join("filler"), vec![1; 8 << 20]).expect_err("the disk is too small");
+
+    let name = |n| format!("{}-{n}", "long".repeat(14));
+    let lines = String::from_iter((0..900).map(|n| format!("# gms: name={}\n@yearly true\n", name(n))));
+    cluster.dir.write_with_mode("jobs", 0o644, format!("MAILTO=\"\"\n{lines}"));
+    let _cron = Guard::start(gms(&words("cron jobs --at unix:s --log error")).current_dir(&cluster.dir));
+    for file in ["memo.a", "memo.b"] {
+        let read = || fs::read(disk.join(file)).unwrap();
+        let count = || String::from_utf8_lossy(&read()).matches(&"long".repeat(14)).count();
+        until("the snapshot has all jobs", count, |count| *count >= 900);
+    }
+    says(&mut ask(&member, &format!("jobs run {} --wait", name(899))), 0, "succeeded");
 }

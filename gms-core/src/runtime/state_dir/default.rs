@@ -22,7 +22,7 @@ pub(in crate::runtime) fn path(home: &Path, config: &Config, member: &str) -> Pa
 
 //= docs/protocol.md#st-27
 pub(in crate::runtime) fn open(dir: &Path, cluster: &str) -> Option<StateDir> {
-    let opened = create_private(dir).and_then(|()| StateDir::open(dir, cluster, false));
+    let opened = try_open(dir, cluster);
     let dir = dir.display();
     match &opened {
         Ok(_) => tracing::debug!(target: "gms::stored_seeds", "this member keeps its state in {dir}"),
@@ -31,6 +31,14 @@ pub(in crate::runtime) fn open(dir: &Path, cluster: &str) -> Option<StateDir> {
         }
     }
     opened.ok()
+}
+
+pub(in crate::runtime) fn try_open(dir: &Path, cluster: &str) -> io::Result<StateDir> {
+    create_private(dir)?;
+    let mut opened = StateDir::open(dir, cluster, false)?;
+    // No run waits for this disk. It may be a small tmpfs, with a directory for each `--join` ever tried.
+    opened.snapshot_files.needs_room = false;
+    Ok(opened)
 }
 
 /// Creates `dir` for this user alone, and fails if another user could change it.

@@ -5,14 +5,20 @@
 //! files are preallocated and overwritten in place. Such a write can be torn, so the copies are
 //! written one after the other, older first. One copy then always holds everything that was
 //! reported as synced. At startup, the valid copy with the higher serial number wins.
+//!
+//! Jobs may be added while the disk is full, so each file gets room for the most jobs that a cluster
+//! can have. Where that fails or would crowd the disk, the files still grow ahead of their content.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use crate::platform;
 use crate::runtime::durable;
 use crate::snapshot::Memo;
+use crate::view::decoded::SCHEDULES_MAX;
+use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
 pub(super) const NAMES: [&str; 2] = ["memo.a", "memo.b"];
 /// Starts each file. The format, a serial number, the snapshot's length, a checksum and the
@@ -22,6 +28,8 @@ const FORMAT: u32 = 1;
 const HEADER_BYTES: usize = 8 + 4 + 8 + 4 + 16;
 /// The minimum preallocated size, enough for about 300 schedules.
 const RESERVED: usize = 64 << 10;
+/// Room for the longest state of all schedules, and a third more for results, crontabs and services.
+const ROOM_FOR_LIMIT: u64 = (SCHEDULES_MAX * JOB_ROW_BYTES_MAX * 4 / 3) as u64;
 
 #[derive(PartialEq, Eq, Debug, thiserror::Error)]
 enum ReadError {
@@ -41,6 +49,8 @@ pub(super) struct SnapshotFiles {
     paths: [PathBuf; 2],
     cluster: String,
     serial: u64,
+    /// Whether the files have yet to get [`ROOM_FOR_LIMIT`].
+    pub(super) needs_room: bool,
 }
 
 impl SnapshotFiles {
@@ -66,7 +76,8 @@ impl SnapshotFiles {
         if is_outdated && let Some(snapshot) = &mut snapshot {
             snapshot.distrust();
         }
-        (Self { paths: [older, newer], cluster: cluster.into(), serial: serial.unwrap_or(0) }, snapshot)
+        let serial = serial.unwrap_or(0);
+        (Self { paths: [older, newer], cluster: cluster.into(), serial, needs_room: true }, snapshot)
     }
 
     /// Preallocates the files that are missing. The first snapshot reports a failure.
@@ -82,7 +93,10 @@ impl SnapshotFiles {
         let bytes = encode(&self.cluster, self.serial, &snapshot.encode());
         self.write_copy(&bytes)?;
         synced();
-        self.write_copy(&bytes)
+        self.write_copy(&bytes)?;
+        // This comes last, so that neither a run nor the second copy waits for room.
+        self.needs_room = self.needs_room && !self.paths.iter().all(|path| make_room(path).is_ok());
+        Ok(())
     }
 
     fn write_copy(&mut self, bytes: &[u8]) -> Result<(), String> {
@@ -90,6 +104,17 @@ impl SnapshotFiles {
         self.paths.swap(0, 1);
         Ok(())
     }
+}
+
+/// Gives a file [`ROOM_FOR_LIMIT`], unless that takes more than half of the free space.
+fn make_room(path: &Path) -> io::Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let missing = ROOM_FOR_LIMIT.saturating_sub(file.metadata()?.blocks() * 512);
+    let disk = rustix::fs::fstatvfs(&file)?;
+    if missing > disk.f_bavail.saturating_mul(disk.f_frsize) / 2 {
+        return Err(ErrorKind::StorageFull.into());
+    }
+    platform::allocate(&file, ROOM_FOR_LIMIT)
 }
 
 fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
