@@ -20,6 +20,8 @@ mod job_commands;
 pub(crate) mod rejoin;
 mod replica;
 mod requests;
+#[cfg(feature = "runtime")]
+mod restart;
 pub(crate) mod seat_guard;
 pub(crate) mod shutdown;
 mod snapshot_store;
@@ -61,6 +63,8 @@ pub use crate::snapshot::Memo;
 use job_commands::JobCommands;
 pub use job_commands::OrderId;
 pub use requests::{ClaimCall, ClaimRelease};
+#[cfg(feature = "runtime")]
+pub(crate) use restart::Stored;
 use snapshot_store::SnapshotStore;
 
 /// How long after the leave timeout the engine stops a member whose node has not stopped by itself.
@@ -282,6 +286,17 @@ impl Engine {
                 setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
             ));
         }
+        Self::from_disk(now, setup, Past::default(), id, seed)
+    }
+
+    /// Creates an incarnation from what `setup` has read from disk. `past` is what the process knows besides.
+    fn from_disk(
+        now: Timestamp,
+        mut setup: Setup,
+        past: Past,
+        id: MemberId,
+        seed: u64,
+    ) -> Result<Self, SetupError> {
         let replica = setup
             .replica
             .clone()
@@ -301,7 +316,12 @@ impl Engine {
         );
         // `rest` is how long leases of the previous cluster can outlast the previous process.
         let leases_end = snapshot.as_ref().map_or(Timestamp::ZERO, |snapshot| now + snapshot.rest);
-        let mut past = Past { token, seeds: setup.stored_seeds.clone(), leases_end, ..Past::default() };
+        let mut past = Past {
+            token: token.max(past.token),
+            seeds: setup.stored_seeds.clone(),
+            leases_end: leases_end.max(past.leases_end),
+            turns: past.turns,
+        };
         for (role, entry) in snapshot.iter_mut().flat_map(|snapshot| snapshot.results.drain(..)) {
             past.turns.keep_result(&role, entry);
         }
@@ -386,13 +406,18 @@ impl Engine {
         let kept = (past, self.node.last_snapshot.clone(), self.node.replica.take());
         let mut first = Self::with_past(now, self.setup.clone(), kept, id, seed)?;
         first.node.resume_discovery(&self.node, &self.timing);
+        first.store = self.store.clone();
+        Ok(self.hand_over(first))
+    }
+
+    /// Moves what outlives every incarnation to `first`, which has just been created.
+    fn hand_over(&mut self, mut first: Self) -> Self {
         first.node.is_followed = self.node.is_followed;
         first.node.roster = std::mem::take(&mut self.node.roster);
         self.outputs.extend(self.late_events.drain(..).map(Output::Event));
-        Ok(Self {
+        Self {
             clients: std::mem::take(&mut self.clients),
             lookups: std::mem::take(&mut self.lookups),
-            store: self.store.clone(),
             outputs: std::mem::take(&mut self.outputs),
             job_commands: std::mem::take(&mut self.job_commands),
             backoff: self.backoff,
@@ -400,7 +425,7 @@ impl Engine {
             timing: self.timing.clone(),
             has_joined: self.has_joined,
             ..first
-        })
+        }
     }
 
     /// See [`Node::begin_batch`].

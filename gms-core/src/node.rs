@@ -388,14 +388,24 @@ impl Node {
         }
     }
 
+    /// Ends this incarnation, because the process has got another state directory.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn let_go(&mut self, now: Timestamp) {
+        self.start_step(now);
+        if !self.is_stopped() {
+            self.abandon_view();
+        }
+        self.settle();
+    }
+
     /// Drops the view, votes and lease without notifying the others. That is safe at any time.
     //= docs/protocol.md#st-6
     fn abandon_view(&mut self) {
         self.drain_actions();
         let view = self.view().map(|view| view.id());
         self.end_lease();
-        // Our address has changed. `ExclusionCause` has no variant for that, and adding one would
-        // break the public API. The application learns the reason from the preceding event.
+        // Our address or directory has changed. `ExclusionCause` has no variant for that, and adding one
+        // would break the public API. The preceding event or the log has the reason.
         self.outputs
             .extend(view.map(|view| Output::Event(Event::Excluded { view, cause: ExclusionCause::Unknown })));
         self.end(if view.is_some() { State::Excluded } else { State::Joining });

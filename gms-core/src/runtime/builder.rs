@@ -24,14 +24,14 @@ use crate::model::token::Token;
 use crate::runtime::address::advertise::{self, Advertise};
 use crate::runtime::address::host_name::{FollowedName, HostName};
 use crate::runtime::address::network::Network;
-use crate::runtime::address::resolve::{self, LocalAddresses, Resolver};
+use crate::runtime::address::resolve::{self, LocalAddresses, Lookup, Resolver};
 use crate::runtime::alarm;
 use crate::runtime::drain_file::DrainFile;
 use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
 use crate::runtime::jobs::token_file::TokenFile;
-use crate::runtime::state_dir::{self, StateDir};
+use crate::runtime::state_dir::{self, Opener, StateDir};
 use crate::runtime::streams::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::trace::{TraceSink, Tracer};
 use crate::seeds::founders::Founders;
@@ -492,7 +492,7 @@ impl Builder {
     fn prepare(self, transport: Arc<dyn Transport>) -> Result<(Driver, Gms, EventStream), StartError> {
         let (mut setup, hosts) = self.complete_setup()?;
         let state_dir = self.in_state_dir(|dir, cluster, is_replica| {
-            let dir = StateDir::open(dir, cluster, is_replica)?;
+            let mut dir = StateDir::open(dir, cluster, is_replica)?;
             if let Some(replica) = &mut setup.replica {
                 replica.seat = dir.seat_or(replica.seat.clone())?;
             }
@@ -525,13 +525,13 @@ impl Builder {
         };
         let is_binding = hosts.is_empty() && state_dir.is_some();
         if let Some(dir) = state_dir.as_ref().filter(|_| is_binding) {
-            let resolve = |names: &[SeedName]| resolve::resolve_once(names, &lookup, last_of);
-            self.check_join(dir, &configured, setup.endpoint.addr, resolve)?;
+            self.in_state_dir(|_, _, _| check_join(dir, &configured, setup.endpoint.addr, &lookup))?;
         }
         setup.is_local = Some(setup.config.is_local(bound.addr) || transport.is_in_memory());
         let state_dir = self.load_state(state_dir, bound.addr, &mut setup);
         let default_dir = self.default_dir(&setup, bound.addr).filter(|_| setup.has_default_dir);
         let drain_file = DrainFile::restore(self.state_dir.as_deref().or(default_dir.as_deref()), &mut setup);
+        let state_dir = state_dir.map(|dir| (self.opener(&dir, &setup, &lookup), dir));
         let tokens = self.token_file.map(open_token_file).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
         let here = LocalAddresses {
@@ -552,26 +552,29 @@ impl Builder {
         driver.last_addresses = last_addresses;
         driver.priority.is_wanted = self.raises_seed_priority;
         let (configured, queue) = (is_binding.then_some(&configured), gms.parts().1);
-        driver.state_writer = state_dir.map(|dir| dir.start(configured, queue.clone())).transpose()?;
+        driver.state_writer =
+            state_dir.map(|(opener, dir)| dir.start(configured, opener, queue.clone())).transpose()?;
         if !hosts.is_empty() {
             driver.look_for_replicas(self.prefers_ipv4, queue.clone());
         }
         Ok((driver, gms, events))
     }
 
-    /// Refuses a `--join` that is foreign to the state directory. `own` is this member's address.
-    fn check_join(
-        &self,
-        dir: &StateDir,
-        join: &SeedList,
-        own: SocketAddr,
-        resolve: impl Fn(&[SeedName]) -> Vec<SocketAddr>,
-    ) -> Result<(), StartError> {
-        // A host's own name often resolves to loopback.
-        let as_seen =
-            |addr: SocketAddr| if addr.ip().is_loopback() && addr.port() == own.port() { own } else { addr };
-        let resolve = |names: &[SeedName]| resolve(names).into_iter().map(as_seen).collect();
-        self.in_state_dir(|_, _, _| dir.check_join(join, resolve)).map(drop)
+    /// Returns how to open a directory that takes the place of `dir`.
+    fn opener(&self, dir: &StateDir, setup: &Setup, lookup: &Lookup) -> Opener {
+        let path = dir.path().to_owned();
+        let Config { cluster_name, seeds, .. } = setup.config.clone();
+        if self.state_dir.is_none() {
+            return Box::new(move || state_dir::default::try_open(&path, &cluster_name));
+        }
+        let (is_replica, own, lookup) = (setup.replica.is_some(), setup.endpoint.addr, Arc::clone(lookup));
+        Box::new(move || {
+            let dir = StateDir::open(&path, &cluster_name, is_replica)?;
+            if !is_replica {
+                check_join(&dir, &seeds, own, &lookup)?;
+            }
+            Ok(dir)
+        })
     }
 
     /// Gives `setup` what is stored, in the default directory if there is no `state_dir`. Returns the one in use.
@@ -699,6 +702,17 @@ impl Builder {
             members_only: self.members_only,
         })
     }
+}
+
+/// Refuses a `--join` that is foreign to the state directory. `own` is this member's address.
+fn check_join(dir: &StateDir, join: &SeedList, own: SocketAddr, lookup: &Lookup) -> io::Result<()> {
+    // A host's own name often resolves to loopback.
+    let as_seen =
+        |addr: SocketAddr| if addr.ip().is_loopback() && addr.port() == own.port() { own } else { addr };
+    dir.check_join(join, |names| {
+        let found = resolve::resolve_once(names, lookup, |name| dir.last_addresses.of(name));
+        found.into_iter().map(as_seen).collect()
+    })
 }
 
 fn open_token_file(path: PathBuf) -> Result<TokenFile, StartError> {

@@ -20,6 +20,7 @@ mod family;
 mod loop_timer;
 mod replica;
 mod requests;
+mod restart;
 mod services;
 mod waiting;
 
@@ -123,6 +124,7 @@ pub(super) struct Driver {
     pub(super) last_addresses: Option<LastAddresses>,
     pub(super) drain_file: DrainFile,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
+    restart: Option<restart::Restart>,
     /// The seeds that the resolver follows.
     resolved: Vec<SeedName>,
     token_file: Option<TokenFile>,
@@ -215,6 +217,7 @@ impl Driver {
             last_addresses: None,
             drain_file: DrainFile::default(),
             state_writer: None,
+            restart: None,
             resolved: Vec::new(),
             token_file,
             awaiting: SmallMap::new(),
@@ -445,6 +448,7 @@ impl Driver {
             self.handle_input(now, Input::Command(Command::SetSick(hung)));
         }
         if self.engine.is_rejoin_due(now)
+            && !self.waits_to_restart(now)
             && !self.waits_for_name(now)
             && let Err(error) = self.rejoin(now)
         {
@@ -455,7 +459,7 @@ impl Driver {
 
     fn rejoin(&mut self, now: Timestamp) -> Result<(), StartError> {
         let id = MemberId::from_bytes(random()?);
-        self.engine = self.engine.rejoin(now, id, self.rng.u64(..)).map_err(StartError::of)?;
+        self.engine = self.next_engine(now, id).map_err(StartError::of)?;
         self.engine.handle(now, Input::Update(Update::WallClock(clock::unix_us())));
         self.shared.counters.incarnations.add_one();
         self.transport.identify(id);

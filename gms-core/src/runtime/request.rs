@@ -19,7 +19,9 @@ use crate::clients::{
     ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
 };
 use crate::engine::shutdown::Shutdown;
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError};
+use crate::engine::{
+    ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stored,
+};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
 use crate::io::{Command, Update};
@@ -93,6 +95,9 @@ pub(super) enum Request {
     },
     /// Reports the result of a disk write.
     Update(Update),
+    /// Another state directory has taken the place of the old one. It has this state, and these
+    /// addresses of other replicas that voted.
+    StartAgain(Box<(Stored, Vec<(SeedName, std::net::SocketAddr)>)>),
     /// Stops reporting that a job has lost its standby hosts. The reply says how long the caller
     /// should wait for the cluster to commit that.
     ForgetStandbys {

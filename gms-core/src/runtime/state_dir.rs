@@ -8,7 +8,8 @@
 //! - The personal seat (vote) of a replica.
 //!
 //! A file lock keeps other members out. A separate thread writes, retries after failures, and
-//! reports each result to the member's event loop (the driver).
+//! reports each result to the member's event loop (the driver). It also notices if another directory
+//! takes this one's place.
 //!
 //! The hard case is a directory that another release has used in the meantime. It may have run jobs
 //! without updating our snapshot, so the snapshot's schedules are then distrusted.
@@ -17,6 +18,7 @@ mod addresses;
 pub(super) mod default;
 mod format;
 mod join;
+mod replacement;
 mod seat;
 mod snapshot_files;
 mod strangers;
@@ -38,6 +40,8 @@ use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::Memo;
 
 pub(super) use addresses::LastAddresses;
+pub(super) use replacement::Opener;
+use replacement::{Place, Watch};
 use snapshot_files::SnapshotFiles;
 
 const SEEDS_FILE: &str = "seeds";
@@ -53,8 +57,6 @@ const OLD_LOCK_FILE: &str = "lock";
 /// How long startup waits for the lock. The previous process may still be exiting.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 const LOCK_RETRY: Duration = Duration::from_millis(10);
-/// Wait after a write has failed.
-const WRITE_RETRY: Duration = Duration::from_secs(1);
 
 /// A request to the writer thread.
 #[derive(Debug)]
@@ -62,6 +64,8 @@ pub(super) enum Write {
     Seeds(SeedList),
     Snapshot(Box<Memo>),
     Addresses(LastAddresses),
+    /// The member has started again from a new directory. The writer drops all that comes before this.
+    Resume,
     /// The writer drops this once it has tried all earlier writes.
     Flush(tokio::sync::oneshot::Sender<()>),
 }
@@ -71,9 +75,11 @@ pub(super) enum Write {
 pub(super) struct StateDir {
     file: PathBuf,
     cluster: String,
+    /// This and the next three are what the directory holds.
     pub(super) stored: Option<SeedList>,
     pub(super) snapshot: Option<Memo>,
     pub(super) last_addresses: LastAddresses,
+    seat: Option<SeedName>,
     snapshot_files: SnapshotFiles,
     /// Whether another release may have used the directory last. We keep its lock file and format
     /// number until we have written a snapshot, so that a restart still distrusts the old one.
@@ -121,10 +127,15 @@ impl StateDir {
             stored,
             snapshot,
             last_addresses: LastAddresses::parse(&addresses.unwrap_or_default()),
+            seat: None,
             snapshot_files,
             is_foreign,
             locks,
         })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.file.parent().expect("the list's file is in the directory")
     }
 
     /// Refuses a `--join` that is foreign to this directory, and stores any other.
@@ -137,9 +148,10 @@ impl StateDir {
     }
 
     /// Returns a replica's stored seat. If there is none, it stores `new`.
-    pub(super) fn seat_or(&self, new: SeedName) -> io::Result<SeedName> {
+    pub(super) fn seat_or(&mut self, new: SeedName) -> io::Result<SeedName> {
         let is_expected = self.stored.as_ref().is_some_and(SeedList::has_personal_seat);
-        seat::read_or_store(&self.file.with_file_name(seat::FILE), new, is_expected)
+        let seat = seat::read_or_store(&self.file.with_file_name(seat::FILE), new, is_expected)?;
+        Ok(self.seat.insert(seat).clone())
     }
 
     /// Starts the thread that writes. It reports each result to the driver, and ends with the
@@ -147,6 +159,7 @@ impl StateDir {
     pub(super) fn start(
         self,
         configured: Option<&SeedList>,
+        opener: Opener,
         driver: RequestQueue,
     ) -> io::Result<mpsc::Sender<Write>> {
         if let Some(seeds) =
@@ -155,34 +168,52 @@ impl StateDir {
             tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored list of voters wins: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
         let (writer, writes) = mpsc::channel();
+        let watch = Watch::new(opener, &self);
         std::thread::Builder::new()
             .name("gms-state-dir".into())
-            .spawn(move || self.run_writer(&writes, &driver))?;
+            .spawn(move || self.run_writer(watch, &writes, &driver))?;
         Ok(writer)
     }
 
-    fn run_writer(mut self, writes: &mpsc::Receiver<Write>, driver: &RequestQueue) {
-        let (mut list, mut snapshot) = (None, None);
+    fn run_writer(mut self, mut watch: Watch, writes: &mpsc::Receiver<Write>, driver: &RequestQueue) {
+        let (mut list, mut snapshot, mut addresses) = (None, None, None);
         loop {
-            let wait = if list.is_some() || snapshot.is_some() { WRITE_RETRY } else { Duration::MAX };
-            let first = match writes.recv_timeout(wait) {
+            // Each round also repeats the writes that have failed.
+            let first = match writes.recv_timeout(replacement::CHECK_INTERVAL) {
                 Err(RecvTimeoutError::Disconnected) => return,
                 first => first.ok(),
             };
-            let (mut flushes, mut addresses) = (Vec::new(), None);
+            let mut flushes = Vec::new();
             // Keep only the newest of each kind, so that jobs that are due together share one sync.
             for write in first.into_iter().chain(writes.try_iter()) {
                 match write {
                     Write::Seeds(newer) => list = Some(newer),
                     Write::Snapshot(newer) => snapshot = Some(newer),
                     Write::Addresses(newer) => addresses = Some(newer),
+                    Write::Resume => {
+                        (list, snapshot, addresses) = (None, None, None);
+                        watch.resume();
+                    }
                     Write::Flush(done) => flushes.push(done),
+                }
+            }
+            match watch.check(&mut self, driver) {
+                Place::Same => {}
+                Place::Unusable => continue,
+                Place::Emptied(old) => {
+                    let Self { stored, snapshot: last, last_addresses, .. } = *old;
+                    list = list.or(stored);
+                    snapshot = snapshot.or_else(|| last.map(Box::new));
+                    addresses = addresses.or(Some(last_addresses));
                 }
             }
             // `gms seeds set` waits until the seed list is stored. Write the snapshot first, so
             // that this wait covers the schedules too. A failed write keeps its value for a retry.
-            snapshot.take_if(|snapshot| self.write_snapshot(snapshot, driver));
-            list.take_if(|list| {
+            if let Some(written) = snapshot.take_if(|snapshot| self.write_snapshot(snapshot, driver)) {
+                watch.note_written(&written);
+                self.snapshot = Some(*written);
+            }
+            let written = list.take_if(|list| {
                 let written = self.write_list(list);
                 let is_written = written.is_ok();
                 let outcome = written
@@ -191,8 +222,10 @@ impl StateDir {
                 driver.send(Request::Update(Update::SeedsStored(outcome)));
                 is_written
             });
-            if let Some(addresses) = addresses {
+            self.stored = written.or_else(|| self.stored.take());
+            if let Some(addresses) = addresses.take() {
                 addresses.store(&self.file.with_file_name(ADDRESSES_FILE));
+                self.last_addresses = addresses;
             }
             drop(flushes);
         }

@@ -1,9 +1,10 @@
 //! Stores the results and output of jobs' runs on disk, one file each. A thread writes them, as a disk may
 //! hang.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -42,6 +43,8 @@ enum Task {
 #[derive(Debug)]
 pub(super) struct Folder {
     path: PathBuf,
+    /// Which folder was at `path` at the start.
+    identity: Option<(u64, u64)>,
     /// The thread starts with the first task: most members never keep a run.
     tasks: Option<mpsc::SyncSender<Task>>,
 }
@@ -51,7 +54,7 @@ const TASKS_MAX: usize = 32 << 10;
 
 impl Folder {
     pub(super) fn new(path: &Path) -> Self {
-        Self { path: path.into(), tasks: None }
+        Self { path: path.into(), identity: identity_of(path), tasks: None }
     }
 
     /// Returns the highest number that a file has, and the runs, oldest first. A damaged file is
@@ -99,8 +102,10 @@ impl Folder {
     fn send(&mut self, task: Task) {
         if self.tasks.is_none() {
             let ((tasks, queue), path) = (mpsc::sync_channel(TASKS_MAX), self.path.clone());
-            let thread =
-                std::thread::Builder::new().name("gms-runs".into()).spawn(move || work(&path, queue));
+            let identity = self.identity;
+            let thread = std::thread::Builder::new()
+                .name("gms-runs".into())
+                .spawn(move || work(&path, identity, queue));
             self.tasks = thread.ok().map(|_| tasks);
         }
         if self.tasks.as_ref().is_none_or(|tasks| tasks.try_send(task).is_err()) {
@@ -109,31 +114,55 @@ impl Folder {
     }
 }
 
-fn work(folder: &Path, queue: Receiver<Task>) {
+fn identity_of(folder: &Path) -> Option<(u64, u64)> {
+    folder.metadata().ok().map(|about| (about.dev(), about.ino()))
+}
+
+fn work(folder: &Path, mut identity: Option<(u64, u64)>, queue: Receiver<Task>) {
     let mut has_failed = false;
+    // The file of each run that this thread has written. A disk that is mounted late has other runs under
+    // the same numbers, so a run takes the next free one.
+    let mut files = BTreeMap::new();
+    let mut first_new = u64::MAX;
     for task in queue {
+        if identity_of(folder) != identity {
+            // No file in the new folder is one of the runs that this member knows.
+            files.clear();
+            first_new = 0;
+        }
         match task {
             Task::Write(kept) => {
                 let Some(kept) = kept.upgrade() else { continue };
-                let written = write(folder, &kept);
+                first_new = first_new.min(kept.number);
+                let is_free = |number: &u64| file(folder, *number).symlink_metadata().is_err();
+                let after_last = files.last_key_value().map_or(0, |(_, last)| last + 1);
+                let number = (kept.number.max(after_last)..u64::MAX).find(is_free).unwrap_or(kept.number);
+                files.insert(kept.number, number);
+                let written = write(folder, number, &kept);
                 if let Err(error) = &written {
-                    delete(&file(folder, kept.number));
+                    delete(&file(folder, number));
                     if !has_failed {
                         tracing::warn!(target: "gms::http", %error, "{} can't be written: runs stay in memory", folder.display());
                     }
                 }
                 has_failed = written.is_err();
+                identity = identity_of(folder);
             }
-            Task::Delete(number) => _ = delete(&file(folder, number)),
+            Task::Delete(number) => {
+                let was_read = number < first_new;
+                if let Some(number) = files.remove(&number).or_else(|| was_read.then_some(number)) {
+                    delete(&file(folder, number));
+                }
+            }
             Task::Flush(done) => drop(done),
         }
     }
 }
 
-fn write(folder: &Path, kept: &Kept) -> io::Result<()> {
+fn write(folder: &Path, number: u64, kept: &Kept) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(|error| explain(folder, error))?;
     // Output may hold secrets. An existing file would keep its own mode.
-    let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, kept.number));
+    let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file(folder, number));
     let mut file = created.map_err(|error| explain(folder, error))?;
     file.write_all(&serde_json::to_vec(kept)?)
 }

@@ -106,6 +106,7 @@ impl Driver {
             }
             Request::MoveRole { role, to, reply } => reply.send(self.engine.move_role(now, role, to)),
             Request::Update(update) => self.update(now, update),
+            Request::StartAgain(found) => self.prepare_restart(now, found.0, found.1),
             Request::ForgetStandbys { role, reply } => reply.send(self.engine.forget_standbys(role)),
             Request::ForgetRole { role, reply } => reply.send(self.engine.forget_role(role)),
             Request::Order { role, order, reply } => match self.engine.order(now, &role, order) {
