@@ -14,7 +14,7 @@ RUN install -d -o 65532 -g 65532 /var/lib/gms /run/gms
 COPY --from=build /gms/target/release/gms /usr/local/bin/gms
 USER 65532:65532
 EXPOSE 7790/udp 7790/tcp 7780/tcp
-# Passes only while the member may act for the cluster. If you move its HTTP port, set GMS_AT.
+# Passes only while the member may act for the cluster. If a flag moves its HTTP port, set GMS_AT.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["gms", "wait", "--ready", "--timeout", "2s"]
 ENTRYPOINT ["gms"]
 CMD ["run"]

@@ -9,5 +9,6 @@ pub(crate) mod jobs;
 pub(crate) mod logging;
 pub(crate) mod operators;
 pub(crate) mod outside;
+mod own_member;
 mod realtime;
 pub(crate) mod run;

@@ -25,6 +25,18 @@ pub(crate) fn default_http() -> &'static str {
     if loopback().is_ipv4() { "127.0.0.1:7780" } else { "[::1]:7780" }
 }
 
+/// Returns the address, as `--at` spells it, at which this host reaches a member that `listens` there.
+pub(crate) fn http_address(listens: SocketAddr, is_https: bool) -> String {
+    let ip = match listens.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        // That serves IPv4 too.
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => loopback(),
+        ip => ip,
+    };
+    let scheme = if is_https { "https://" } else { "" };
+    format!("{scheme}{}", SocketAddr::new(ip, listens.port()))
+}
+
 /// Turns `[::]` into `0.0.0.0` on a kernel without IPv6, so that one setting suits every host.
 pub(crate) fn supported(addr: SocketAddr) -> SocketAddr {
     let lacks_ipv6 = || {

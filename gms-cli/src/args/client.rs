@@ -13,6 +13,8 @@ use super::values;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct At {
     /// HTTP address or unix:PATH of the member to ask; commas separate fallbacks
+    ///
+    /// Without it, `socket` or `http` in gms.toml or in the variables takes the place of the default.
     #[arg(long, env = "GMS_AT", value_name = "HOST:PORT", default_value = crate::network::default_http(), value_parser = values::at)]
     pub(crate) at: String,
     /// How long to wait for its answer

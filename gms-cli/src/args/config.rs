@@ -12,7 +12,8 @@ Examples:
 
 `gms run`, `gms lead`, `gms cron` and `gms lock` read gms.toml in the working
 directory, or the file named by --config. Variables win over the file, and flags
-over both.
+over both. Other commands ask the member that this file describes, unless you
+name one with --at.
 
 If there is no gms.toml, `check` and `show` take the settings of the package's
 service: /etc/gms/gms.toml, and what its unit and /etc/default/gms set.";

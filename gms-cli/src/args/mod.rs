@@ -1,5 +1,6 @@
 //! The command line: commands, flags and environment variables.
 
+pub(crate) mod addressee;
 mod checks;
 mod client;
 mod config;
@@ -80,6 +81,7 @@ impl Cli {
         let misspelt = environment::misspelt(&command, &args);
         let command = environment::without_empty_variables(polished(only_chosen(command, &args)));
         let (command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
+        let (command, is_named) = addressee::aim(command, &args, &settings).map_err(Misread::File)?;
         let mut command = short_names::for_chosen(command, &args, &settings);
         let mut matches = command
             .try_get_matches_from_mut(&args)
@@ -93,7 +95,7 @@ impl Cli {
         lead::refuse_idle_flags(&mut command, &matches).map_err(Misread::Args)?;
         conflicts::refuse(&settings, &matches).map_err(|why| Misread::File(Failure::usage(why)))?;
         wrapper::refuse_check(&matches).map_err(Misread::File)?;
-        if is_default(&matches, "at") {
+        if is_default(&matches, "at") && !is_named {
             crate::package::allow_socket();
         }
         let has_default_timeout = is_default(&matches, "timeout");

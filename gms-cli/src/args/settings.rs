@@ -193,6 +193,11 @@ impl Settings {
         self.values.contains_key(flag)
     }
 
+    /// What the file sets this flag to.
+    pub(super) fn value(&self, flag: &str) -> Option<String> {
+        self.values.get(flag).map(|values| values.join(","))
+    }
+
     /// `command` with these settings as the defaults of its flags.
     pub(crate) fn apply(&self, command: Command) -> Command {
         command.mut_args(|arg| match arg.get_long().and_then(|flag| self.values.get(flag)) {
@@ -404,8 +409,12 @@ pub(super) fn configured(
 
 /// Whether a command that was given no file is to use the package's settings.
 pub(crate) fn is_packaged() -> bool {
-    let is_named = std::env::var_os("GMS_CONFIG").is_some_and(|file| !file.is_empty());
-    !is_named && usual_file().is_none() && package::has(package::SETTINGS)
+    named_file().is_none() && usual_file().is_none() && package::has(package::SETTINGS)
+}
+
+/// The file that `gms run` would read in place of `gms.toml`.
+pub(crate) fn named_file() -> Option<PathBuf> {
+    std::env::var_os("GMS_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
 /// `gms.toml` in the working directory.

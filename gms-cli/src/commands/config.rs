@@ -15,7 +15,8 @@ use gms_text::{escape, excerpt};
 use crate::args::environment::{blame_usage, is_set, without_empty_variables};
 use crate::args::lists::split_member;
 use crate::args::settings::{
-    SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, sentence, usual_file, without_effect,
+    SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, named_file, sentence, usual_file,
+    without_effect,
 };
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, conflicts, short_names};
 use crate::blocking::Background;
@@ -60,11 +61,6 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
         ConfigCommand::Init => output::stdout(template(&run).as_bytes())?,
     }
     Ok(Code::Success)
-}
-
-/// The file that `gms run` would read in place of `gms.toml`.
-fn named_file() -> Option<PathBuf> {
-    std::env::var_os("GMS_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
 /// Refuses a file with any mistake.

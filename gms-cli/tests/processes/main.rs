@@ -8,6 +8,7 @@
 extern crate gms_lab;
 
 mod access;
+mod addressee;
 mod advice;
 mod bad_input;
 mod bootstrap;

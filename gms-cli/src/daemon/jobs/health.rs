@@ -226,6 +226,7 @@ async fn check(
     })?;
     let mut command = Command::new(shell);
     command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
+    command.envs(crate::daemon::own_member::variables());
     command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);
     // These variables keep the check from being killed as a leftover of the job's program.
     command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);

@@ -73,6 +73,7 @@ pub(super) async fn deliver(
         let mut shell = Command::new(program);
         // Restore the variables that the dynamic loader hid from `gms`.
         shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]).process_group(0);
+        shell.envs(crate::daemon::own_member::variables());
         shell
     };
     command.envs(variables).env_remove("GMS_ROLE").stdin(Stdio::piped());

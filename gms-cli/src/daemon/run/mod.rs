@@ -230,6 +230,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let prepare = async move { prepare(&opening, watches).await };
     let Prepared { http, socket, bind, mut transport, builder, trace, options, files, accounts } =
         unless_stopped(prepare, signals.next()).await?;
+    super::own_member::note(&args.outside, http.as_ref().map(|port| port.addr));
     let sockets = transport.take_spare_sockets();
     let keys = transport.keys();
     let has_quic = matches!(transport, Opened::Quic(_));

@@ -77,7 +77,7 @@ fn report(remarks: &mut Remarks, result: Result<(), Failed>) {
 async fn run(program: &Path, event: &str) -> Result<(), Failed> {
     let mut command = Command::new(program);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::inherit());
-    command.envs(crate::daemon::inherited::lost_variables());
+    command.envs(crate::daemon::inherited::lost_variables()).envs(crate::daemon::own_member::variables());
     hook::set_apart_unless_in_foreground(&mut command);
     if event.len() <= VARIABLE_BYTES_MAX {
         command.env("GMS_EVENT", event);
