@@ -27,7 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::facts::Facts;
-use crate::member::MemberId;
+use crate::member::{Member, MemberId};
+use crate::model::identity::is_one_host;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -61,6 +62,11 @@ impl Hearing<'_> {
     fn misses(&self, facts: &Facts, id: &MemberId) -> bool {
         self.misses_all(facts) || self.warned.contains(id) || self.overdue.contains(id)
     }
+}
+
+/// Whether `member` runs on this member's host. Reaching it says nothing about the network.
+fn is_here(facts: &Facts, member: &Member) -> bool {
+    is_one_host(member.endpoint.addr, facts.me.endpoint.addr)
 }
 
 /// What a member shows its followers.

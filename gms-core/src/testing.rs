@@ -70,6 +70,13 @@ pub(crate) fn member(n: u8) -> Member {
     Member::new(id(n), format!("m{n}"), Endpoint::single(addr(n)))
 }
 
+/// Moves a test member to the host of member `host`. Its own number sets its port there.
+pub(crate) fn on_host(member: Member, host: u8) -> Member {
+    let n = (0..u8::MAX).find(|n| id(*n) == member.id).expect("it is a test member");
+    let addr = SocketAddr::new(addr(host).ip(), 7790 + u16::from(n));
+    Member { endpoint: Endpoint::single(addr), ..member }
+}
+
 /// The cluster of all tests.
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_bytes([0xcc; 16]);
 /// A second cluster.

@@ -130,7 +130,7 @@ pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
             let ip =
                 ips().find(|ip| !ip.is_loopback() && ips().filter(|it| it == ip).count() * 2 >= all.len())?;
             let what = format!("Most voters run at {ip}, so the cluster stops when that host fails.");
-            ("seeds_share_host", what, "run replicas on three hosts or more, with --tag zone=HOST")
+            ("seeds_share_host", what, "run replicas on three hosts or more; a vote then moves by itself")
         }
     };
     Some(Warning::new(kind, what, next))

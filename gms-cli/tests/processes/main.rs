@@ -51,6 +51,7 @@ mod service;
 mod services_shown;
 mod set_seeds;
 mod shared_folder;
+mod shared_hosts;
 mod simulate;
 mod state_dir;
 mod status;

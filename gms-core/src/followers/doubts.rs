@@ -52,6 +52,8 @@ pub(super) struct Doubt {
     pub(super) is_itself: bool,
     /// How many probes in a row have failed.
     pub(super) failures: u8,
+    /// Whether its probes stay on this host, although the list has other hosts.
+    skips_network: bool,
     /// The running probe, and our incarnation, because each numbers its probes anew.
     probe: Option<(MemberId, ProbeId)>,
     next_probe_at: Timestamp,
@@ -87,9 +89,11 @@ impl Doubts {
         self.all.iter()
     }
 
-    /// Whether the newest probe of any member got an answer or a refusal.
+    /// Whether the newest probe of any member got an answer or a refusal over the network.
+    //= docs/protocol.md#fd-40
     pub(super) fn reaches_any_host(&self) -> bool {
-        self.all.values().any(|it| matches!(it.sign, Sign::Answers | Sign::Refuses) && it.failures == 0)
+        let mut remote = self.all.values().filter(|it| !it.skips_network);
+        remote.any(|it| matches!(it.sign, Sign::Answers | Sign::Refuses) && it.failures == 0)
     }
 
     /// Keeps the doubt of a member that has left a list of `size`. `sign` is what the cluster found.

@@ -27,7 +27,7 @@ use crate::view::{View, ViewMember};
 use super::doubts::{Doubts, Sign};
 use super::quiet::Distrust;
 use super::serving::RESTART_TIMEOUTS;
-use super::{Gray, Hearing, Shown};
+use super::{Gray, Hearing, Shown, is_here};
 
 /// For how many T a member allows for being cut off.
 const CUT_OFF: u32 = 12;
@@ -56,6 +56,8 @@ pub(crate) struct Roster {
     /// The last view. With jobs, it is that of a cluster in which this process has had a lease.
     view: Option<Arc<View>>,
     held: Vec<Held>,
+    /// The [`weight`] of the list, if it was needed since the list last changed.
+    weight: Option<usize>,
     /// The members at whose address another incarnation has answered.
     restarted: BTreeSet<MemberId>,
     /// Until when former members may follow into this members-only cluster.
@@ -88,6 +90,9 @@ impl Roster {
             self.release(facts)
         } else {
             self.release_unless_answering(facts)
+        }
+        if self.held.len() != held_before {
+            self.weight = None;
         }
         let members_changed = is_new_view || self.held.len() != held_before;
         let list = self.list(facts, members_changed);
@@ -228,6 +233,7 @@ impl Roster {
         if !is_new {
             return false;
         }
+        self.weight = None;
         if old.cluster() != facts.view.cluster() {
             self.settles_at = facts.now + facts.timing().member_timeout * FOLLOWS;
         }
@@ -247,10 +253,11 @@ impl Roster {
         let is_reunion = facts.view.cluster().is_older_than(old.cluster());
         let expected_until =
             if is_reunion { self.settles_at } else { now + facts.timing().removal_silence() };
-        let size = old.len() + self.held.len();
+        let mut old_weight = None;
         for member in old.records_apart_from(&facts.view).filter(|it| !facts.view.contains(&it.id)) {
             let Some(sign) = self.sign_of(now, member, changes) else { continue };
             let Some(place) = old.place(&member.id) else { continue };
+            let size = *old_weight.get_or_insert_with(|| weight(facts, old, &self.held));
             self.doubts.hold(now, member.id, sign, size);
             // It may seem silent only because it changed clusters before we did.
             let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
@@ -325,7 +332,11 @@ impl Roster {
         let now = facts.now;
         let t = facts.timing().member_timeout;
         let doubts = &mut self.doubts;
-        let size = facts.view.len() + self.held.len();
+        // Every held member has a doubt.
+        if doubts.iter().next().is_none() {
+            return;
+        }
+        let size = *self.weight.get_or_insert_with(|| weight(facts, &facts.view, &self.held));
         let fallen = doubts.count_fallen(facts, size);
         if fallen * 2 >= size {
             self.half_silent_until = now + t;
@@ -350,6 +361,16 @@ impl Roster {
             stays
         });
     }
+}
+
+/// Returns the size of a list, of which half may fall silent. This host's members count as one, because no
+/// cut can hide them. That does not apply to a list without other hosts.
+//= docs/protocol.md#rp-32
+fn weight(facts: &Facts, view: &View, held: &[Held]) -> usize {
+    let size = view.len() + held.len();
+    let all = view.records().chain(held.iter().map(|it| &*it.row.member));
+    let here = all.filter(|it| is_here(facts, it)).count();
+    if here == size { size } else { size - here.saturating_sub(1) }
 }
 
 /// Whether a member that the view has lost went at its own or an operator's request.
@@ -405,6 +426,21 @@ mod tests {
         assert!(!is_dropped(&[0, 1], interval - 1));
         assert!(is_dropped(&[0, 1], interval));
         assert!(is_dropped(&[0, 3], 50), "one late voter is no cut");
+    }
+
+    #[test]
+    //= docs/protocol.md#rp-32
+    fn the_members_of_this_host_count_as_one() {
+        let weight_of = |hosts: &[u8]| {
+            let members =
+                (0..).zip(hosts).map(|(n, host)| on_host(if n == 0 { seated(n) } else { member(n) }, *host));
+            let founding = Founding { seeds: seeds_of(1), ..terms(CLUSTER, 0, timing()) };
+            let view = View::founding(founding, members.collect()).unwrap();
+            weight(&Facts::of(view.clone(), 0), &view, &[])
+        };
+        assert_eq!(weight_of(&[0, 0, 0, 1, 1]), 3);
+        assert_eq!(weight_of(&[0, 1, 2]), 3);
+        assert_eq!(weight_of(&[0, 0, 0]), 3, "no cut can divide one host");
     }
 
     #[test]

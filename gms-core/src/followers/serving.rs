@@ -23,6 +23,7 @@ use crate::member::services::{
     HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, named_service, named_services,
 };
 use crate::member::{Member, MemberId};
+use crate::model::identity::is_one_host;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -304,7 +305,9 @@ impl Ledger {
             Service::of(&entry, &[]) == Service::Draining && listed.contains(&service_key(record))
         };
         let has_drain = || self.view.members().iter().any(|row| is_drained(&row.member));
-        let is_backend = |it: &Arc<Member>| it.id != *me && self.service(it) == Service::Serving;
+        let own = self.view.member(me).map(|it| it.endpoint.addr);
+        let is_here = |it: &Member| it.id == *me || own.is_some_and(|own| is_one_host(own, it.endpoint.addr));
+        let is_backend = |it: &Arc<Member>| !is_here(it) && self.service(it) == Service::Serving;
         let may_be_cut_off = unknown * 2 >= listed.len() && !choice.members.iter().any(is_backend);
         if unknown > 0 && (is_filling || may_be_cut_off) && !has_drain() {
             *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };

@@ -143,6 +143,12 @@ pub fn canonical(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }
 
+/// Whether both addresses are on one host. A cluster on loopback is a trial, whose members stand for hosts.
+pub fn is_one_host(one: SocketAddr, other: SocketAddr) -> bool {
+    let ip = one.ip().to_canonical();
+    !ip.is_loopback() && ip == other.ip().to_canonical()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

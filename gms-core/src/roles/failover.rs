@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use crate::event::{MemberStatus, Status, Warning};
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::Candidacy;
+use crate::model::identity::is_one_host;
 use crate::seeds::SeedName;
 use crate::view::decoded::RequestTable;
 use crate::view::{Having, View};
@@ -348,7 +349,7 @@ fn owner<'a>(view: &'a View, role: &str) -> Option<Site<'a>> {
 }
 
 fn share_host(one: &Member, other: &Member) -> bool {
-    one.id == other.id || !is_on_loopback(one) && one.endpoint.addr.ip() == other.endpoint.addr.ip()
+    one.id == other.id || is_one_host(one.endpoint.addr, other.endpoint.addr)
 }
 
 const fn is_on_loopback(member: &Member) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! Silence looks the same whether the voters are down or this host is cut off. But one broken
 //! network is likelier than several lost hosts. So a member blames itself if it hears nothing from
-//! any peer, not even a refused connection.
+//! any other host, not even a refused connection.
 //!
 //! A `Seed` stands for one vote. A *misfit* answers, but has other settings, such as another key.
 //! If `view.voters` is set, the members are *replicas*, which choose their own voters.
@@ -10,7 +10,7 @@
 use std::net::SocketAddr;
 
 use gms_core::event::SeedAnswer;
-use gms_core::internal::{Mismatch, ReplicaSetup, Wait, bootstrap_advice};
+use gms_core::internal::{Mismatch, ReplicaSetup, Wait, bootstrap_advice, is_one_host};
 
 use super::{Facts, Grouping, Words, hosts, port, span};
 use crate::health::{cluster, replicas};
@@ -69,21 +69,36 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let Facts { view, seeds, replica, .. } = facts;
     // In a large cluster, a member that sends no heartbeats here shows no silence.
     let is_expected = |it: &&Member| view.members.len() <= ALL_HEARD_MAX || it.silent_for_ms > 0;
-    let peers: Vec<_> = view.members.iter().filter(|it| it.name != view.me).filter(is_expected).collect();
-    let answers = |seed: &Seed| matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
-    let has_any_answer = seeds.seeds.iter().any(|it| answers(it) || it.misfit)
-        || !facts.peers.departed.is_empty()
-        || !replica.answers.is_empty()
-        || !replica.refused.is_empty()
-        || !replica.misfits.is_empty();
-    // With one peer, either end is as likely to be lost.
-    if peers.len() < 2 || has_any_answer || !peers.iter().all(|it| is_silent(facts, it)) {
+    // What comes from this host says nothing about the network.
+    let is_here = |at: SocketAddr| is_one_host(at, facts.status.me.endpoint.addr);
+    let others = view.members.iter().filter(|it| it.name != view.me);
+    let remote = others.clone().filter(|it| !runs_here(facts, it));
+    let peers: Vec<_> = remote.clone().filter(is_expected).collect();
+    let answers =
+        |seed: &&Seed| seed.misfit || matches!(seed.kind(), Some(AnswerKind::Refused | AnswerKind::Running));
+    let is_seed_here =
+        |seed: &Seed| address(facts, seed).or_else(|| seed.name.parse().ok()).is_some_and(is_here);
+    let has_any_answer = !seeds.seeds.iter().filter(answers).all(is_seed_here)
+        || !facts.peers.departed.iter().all(|name| facts.member(name).is_some_and(|it| runs_here(facts, it)))
+        || !replica.answers.iter().all(|(at, _)| is_here(*at))
+        || !replica.refused.iter().copied().all(is_here)
+        || !replica.misfits.iter().all(|(at, _)| is_here(*at));
+    // With one other host, either end is as likely to be lost.
+    let first = peers.first()?.addr.parse().ok()?;
+    let has_two_hosts = peers[1..].iter().any(|it| !it.addr.parse().is_ok_and(|at| is_one_host(at, first)));
+    if !has_two_hosts || has_any_answer || !peers.iter().all(|it| is_silent(facts, it)) {
         return None;
     }
     let silence = span(peers.iter().map(|it| it.silent_for_ms).min()?);
     let jobs = if facts.roles.roles.is_empty() { "" } else { ", and it runs no jobs" };
     let port = port(&facts.member(&view.me)?.addr);
-    let whom = if peers.len() + 1 < view.members.len() { "voter or neighbour" } else { "other member" };
+    let whom = if peers.len() < remote.count() {
+        "voter or neighbour"
+    } else if peers.len() < others.count() {
+        "other host"
+    } else {
+        "other member"
+    };
     Some((
         format!("{} has heard no {whom} for {silence}.", view.me),
         vec![format!(
@@ -221,10 +236,17 @@ fn refuses(facts: &Facts<'_>, seed: &Seed) -> bool {
     seed.kind() == Some(AnswerKind::Refused) || addr.is_some_and(|addr| facts.replica.refused.contains(&addr))
 }
 
-fn is_silent(Facts { view, .. }: &Facts<'_>, member: &Member) -> bool {
-    // The early warning is the better evidence, because it includes a test of the link.
-    if view.members.iter().any(|it| it.quiet == Some(true)) {
-        return member.quiet == Some(true);
+fn runs_here(facts: &Facts<'_>, member: &Member) -> bool {
+    member.addr.parse().is_ok_and(|at| is_one_host(at, facts.status.me.endpoint.addr))
+}
+
+fn is_silent(facts: &Facts<'_>, member: &Member) -> bool {
+    let view = facts.view;
+    let is_quiet = |it: &Member| it.quiet == Some(true);
+    // The early warning is the better evidence, because it includes a test of the link. But a host that is cut off
+    // warns only of its own members.
+    if is_quiet(member) || view.members.iter().any(|it| is_quiet(it) && !runs_here(facts, it)) {
+        return is_quiet(member);
     }
     // Polled members are silent for 0.6 member timeouts even when all is well.
     u128::from(member.silent_for_ms) > view.timing.member_timeout_ms.to_duration().as_millis() * 65 / 100

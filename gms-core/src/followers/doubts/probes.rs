@@ -6,7 +6,7 @@
 use crate::config::CrashDetection;
 use crate::evidence::ProbeOutcome;
 use crate::facts::Facts;
-use crate::followers::Hearing;
+use crate::followers::{Hearing, is_here};
 use crate::io::outbox::Outbox;
 use crate::io::{CheckTarget, ProbeId};
 use crate::member::MemberId;
@@ -55,6 +55,7 @@ impl Doubts {
             let Some(member) = list.member(id) else { continue };
             let request = CheckRequest { cluster: list.cluster(), target: *id, view: list.id() };
             let target = CheckTarget { address: member.endpoint.check_addr, request };
+            doubt.skips_network = is_here(facts, member) && !list.records().all(|it| is_here(facts, it));
             doubt.probe = Some((facts.me.id, out.start_probe(target, facts.timing().check_timeout)));
             // Only heartbeats wake the member for this, and one may come slightly early.
             doubt.next_probe_at = facts.now + facts.timing().heartbeat_interval * 9 / 10;

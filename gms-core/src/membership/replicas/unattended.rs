@@ -11,6 +11,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::model::identity::is_one_host;
 use crate::seeds::{SEEDS_MAX, SeedList};
 use crate::time::Timestamp;
 use crate::view::View;
@@ -110,9 +111,14 @@ impl Discovery {
         if self.partial_until.is_some() {
             return false;
         }
+        // No cut hides the other members of this host, so they count only if `--join` leads to no other.
+        let is_beside = |addr: &SocketAddr| *addr != self.own && is_one_host(*addr, self.own);
+        let others = self.listed().iter().filter(|addr| **addr != self.own);
+        let has_no_network = listing.unresolved == 0 && others.clone().all(is_beside);
+        let counts = |addr: &SocketAddr| has_no_network || !is_beside(addr);
         // A name without an answer counts as one silent address.
-        let listed = self.listed().iter().filter(|addr| **addr != self.own).count() + 1 + listing.unresolved;
-        let reached = view.len() + self.refused().len();
+        let listed = others.filter(|addr| counts(addr)).count() + 1 + listing.unresolved;
+        let reached = view.records().map(|it| it.endpoint.addr).chain(self.refused()).filter(counts).count();
         reached > 1 && reached * 2 > listed || self.lists_only_itself() && listing.is_complete()
     }
 }

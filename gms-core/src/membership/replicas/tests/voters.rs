@@ -99,6 +99,59 @@ fn another_zone_fills_a_vacancy_first_but_displaces_only_after_probation() {
     assert_eq!([11_999, 12_000].map(|ms| planner.plan(ms).0), [vec![], vec![id(4)]]);
 }
 
+//= docs/protocol.md#rp-5
+#[test]
+fn another_host_fills_a_vacancy_first_but_displaces_only_after_probation() {
+    assert_eq!(
+        Planner::new(3, vec![named(0), named(1), on_host(spare(3), 0), spare(4)]).plan(500).0,
+        [id(4)]
+    );
+    let mut planner = Planner::new(3, vec![named(0), on_host(named(1), 0), named(2), spare(3)]);
+    assert_eq!([11_999, 12_000].map(|ms| planner.plan(ms).0), [vec![], vec![id(3)]]);
+}
+
+/// Follows the choice from the first three replicas until it stays. Each `place` is a host and a zone.
+///
+/// Returns the places of the voters. With two things to spread over, votes could move in a circle.
+fn settled(places: &[(u8, u8)]) -> Vec<(u8, u8)> {
+    let mut voters = vec![0, 1, 2];
+    for _ in 0..places.len() {
+        let replica = |n: u8| {
+            let (host, zone) = places[usize::from(n)];
+            let seat = (0..).zip(&voters).find(|(_, voter)| **voter == n).map(|(place, _)| seat(place));
+            on_host(Member { seat, tags: vec![("zone".into(), zone.to_string())], ..spare(n) }, host)
+        };
+        let view = view(list_of(3), (0..places.len() as u8).map(replica).collect());
+        let chosen = Electorate::of(&view).choose(&|_| true, &|_| false);
+        let next: Vec<u8> = (0..9).filter(|n| chosen.iter().any(|it| it.id == id(*n))).collect();
+        if next == voters {
+            return voters.iter().map(|n| places[usize::from(*n)]).collect();
+        }
+        voters = next;
+    }
+    panic!("the votes keep moving among {places:?}");
+}
+
+//= docs/protocol.md#rp-5
+#[test]
+fn votes_settle_and_spread_in_every_placement_of_five_replicas() {
+    let distinct = |all: &[(u8, u8)], part: fn(&(u8, u8)) -> u8| {
+        all.iter().map(part).collect::<std::collections::BTreeSet<_>>().len()
+    };
+    // Each of four replicas is on one of three hosts, and in one of two zones. The first one's place is arbitrary.
+    for number in 0..6_u32.pow(4) {
+        let digits = (0..4).map(|digit| (number / 6_u32.pow(digit) % 6) as u8);
+        let places: Vec<_> = [0].into_iter().chain(digits).map(|it| (it / 2, it % 2)).collect();
+        let voters = settled(&places);
+        assert_eq!(distinct(&voters, |it| it.1), distinct(&places, |it| it.1), "zones of {places:?}");
+        let hosts = distinct(&places, |it| it.0);
+        let has_one_zone_per_host = distinct(&places, |it| it.0 * 2 + it.1) == hosts;
+        if has_one_zone_per_host {
+            assert_eq!(distinct(&voters, |it| it.0), hosts, "hosts of {places:?}");
+        }
+    }
+}
+
 //= docs/protocol.md#rp-7
 #[test]
 fn each_list_has_its_next_step() {

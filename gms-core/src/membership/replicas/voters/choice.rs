@@ -5,6 +5,7 @@
 //! can shrink the list, because they vote for that first.
 
 use crate::member::Member;
+use crate::model::identity::is_one_host;
 use crate::seeds::{SEEDS_MAX, SeedChange, SeedName};
 use crate::snapshot::durable::Storage;
 use crate::view::View;
@@ -35,6 +36,8 @@ struct Rank {
     is_drained: bool,
     /// Spreads the voters, so that a lost zone takes few of them.
     chosen_in_same_zone: usize,
+    /// The same for a lost host, which may run several replicas.
+    chosen_on_same_host: usize,
     /// A voter keeps its seat against an equal spare, even while it seems down.
     is_spare: bool,
     is_down: bool,
@@ -74,7 +77,7 @@ impl<'a> Electorate<'a> {
     /// Returns the replicas that should vote. A spare must be up, and one that `is_new` in the
     /// cluster displaces no sound voter.
     //= docs/protocol.md#rp-5
-    pub(super) fn choose(
+    pub(in crate::membership::replicas) fn choose(
         &self,
         is_up: &dyn Fn(&Member) -> bool,
         is_new: &dyn Fn(&Member) -> bool,
@@ -91,6 +94,10 @@ impl<'a> Electorate<'a> {
                 is_ineligible: !self.is_eligible(m),
                 is_drained: m.drains,
                 chosen_in_same_zone: chosen.iter().filter(|other| other.tag(ZONE) == m.tag(ZONE)).count(),
+                chosen_on_same_host: chosen
+                    .iter()
+                    .filter(|other| is_one_host(other.endpoint.addr, m.endpoint.addr))
+                    .count(),
                 is_spare: !self.view.is_voter(&m.id),
                 is_down: !is_up(m),
                 names_no_seat: m.seat.is_none(),
