@@ -13,7 +13,9 @@ pub use crate::health::cluster::recent_removals;
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::health::services::whereabouts;
 pub use crate::members::{
-    FORMING, current_list, list_or_stale, listed_in, narrow, shrinks_by_restart, without_measurements,
+    FORMING, current_list, explain_no_match, filter_by_tags, list_or_stale, listed_in, narrow,
+    shrinks_by_restart, without_measurements,
 };
 pub use crate::seeds::lost_address;
 pub use crate::services::selected_by;
+pub use crate::values::some;

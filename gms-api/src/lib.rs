@@ -88,7 +88,7 @@ pub use jobs::{
 };
 pub use keys::{KeyDrops, Keys, MemberKey};
 pub use members::{MemberList, MembersQuery, ServingQuery};
-pub use monitoring::{Healthy, Inbound, Ready, Target};
+pub use monitoring::{Healthy, Inbound, Ready, Target, TargetsQuery};
 pub use openapi::openapi;
 pub use problem::Problem;
 pub use roles::{MoveAccepted, MoveRequest, Role, RoleState, Roles, RolesQuery};

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gms_core::internal::{Choice, service_key};
+use gms_core::internal::{Choice, service_key, tags};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::services::entry_in;
+use crate::services::{entry_in, selected_by};
 use crate::view::{Member, MemberStatus, State, View};
 
 /// How many members a serving list's version names. It has to fit into a URL.
@@ -22,6 +22,10 @@ const LISTED_MAX: usize = 256;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct MembersQuery {
+    /// The tags that a member must have, as `KEY=VALUE,KEY=VALUE`.
+    #[schema(nullable = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tag: Option<String>,
     /// The `version` that you have. The answer waits until the list differs from it.
     #[schema(nullable = false)]
     pub after: Option<String>,
@@ -66,7 +70,7 @@ pub struct MemberList {
     pub me: String,
     /// The members, in ring order.
     pub members: Vec<Member>,
-    /// Why the list is only a best guess, for your log.
+    /// Why the list is only a best guess, or why no member has the tags, for your log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     /// Whether the member lacks a majority, so that only its early warnings are current. Only with `stale_of`.
@@ -110,12 +114,39 @@ pub fn list_or_stale(view: &View, stale_of: Option<&str>) -> Result<MemberList, 
     current_list(view).or_else(|why| if is_wanted { Ok(MemberList::new(view, Some(why))) } else { Err(why) })
 }
 
+/// Says what tags there are, if the `filter` selects none of the `members`.
+pub fn explain_no_match(members: &[Member], filter: &[(String, String)]) -> Option<String> {
+    if members.iter().any(|it| selected_by(it, filter).is_some()) {
+        return None;
+    }
+    tags::explain_no_match(filter, members.iter().map(|it| Vec::from_iter(it.tags.clone())))
+}
+
+/// Keeps only the members that the `filter` selects.
+pub fn filter_by_tags(list: &mut MemberList, filter: &[(String, String)]) {
+    if filter.is_empty() {
+        return;
+    }
+    list.add_warning(explain_no_match(&list.members, filter));
+    list.members = list.members.iter().filter_map(|it| selected_by(it, filter)).collect();
+    // What follows the hash describes the whole list, for `shrinks_by_restart`.
+    let hash_end = list.version.find('.').unwrap_or(list.version.len());
+    list.version.replace_range(..hash_end, &hash_of(&list.members, list.warning.as_deref()));
+}
+
+fn hash_of(members: &[Member], warning: Option<&str>) -> String {
+    let facts: Vec<_> = members.iter().map(without_measurements).collect();
+    let mut hasher = DefaultHasher::new();
+    (serde_json::to_string(&facts).expect("all keys are text"), warning).hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
 /// Turns a list into the serving list of the `pool` with these tags.
 pub fn narrow(list: &mut MemberList, pool: &[(String, String)], choice: Choice) {
     let ids: BTreeSet<_> = choice.members.iter().map(|it| it.id.to_string()).collect();
     let chosen = list.members.iter().filter(|it| ids.contains(&it.id));
     list.members = chosen.filter_map(|it| entry_in(it, pool)).collect();
-    list.warning = list.warning.take().into_iter().chain(choice.warning).reduce(|a, b| format!("{a}; {b}"));
+    list.add_warning(choice.warning);
     list.awaited = choice.is_awaited;
     list.lost = choice.lost.iter().map(ToString::to_string).collect();
     let mut hasher = DefaultHasher::new();
@@ -140,16 +171,17 @@ pub fn shrinks_by_restart(list: &MemberList, version: &str) -> bool {
 }
 
 impl MemberList {
+    fn add_warning(&mut self, more: Option<String>) {
+        self.warning = self.warning.take().into_iter().chain(more).reduce(|a, b| format!("{a}; {b}"));
+    }
+
     fn new(view: &View, why_stale: Option<String>) -> Self {
         let mut members = view.members.clone();
         if why_stale.is_some() {
             // A member that is cut off suspects healthy peers, and a follower may filter by that.
             members.iter_mut().for_each(|member| member.status = MemberStatus::Alive);
         }
-        let facts: Vec<_> = members.iter().map(without_measurements).collect();
-        let mut hasher = DefaultHasher::new();
-        (serde_json::to_string(&facts).expect("all keys are text"), &why_stale).hash(&mut hasher);
-        let mut version = format!("{:016x}", hasher.finish());
+        let mut version = hash_of(&members, why_stale.as_deref());
         if view.members_only {
             version = format!("{version}.{}.{}", members.len(), view.partial.as_deref().unwrap_or("0"));
         }

@@ -34,6 +34,15 @@ pub struct Inbound {
     pub blocked: Vec<String>,
 }
 
+/// Which members to list as targets.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TargetsQuery {
+    /// The tags that a member must have, as `KEY=VALUE,KEY=VALUE`.
+    #[schema(nullable = false)]
+    pub tag: Option<String>,
+}
+
 /// A member as a target for Prometheus.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(title = "Target")] // utoipa inlines the items of a bare list, which loses their name

@@ -73,7 +73,7 @@ pub(crate) trait Describe {
 
 pub(crate) type Shape = RefOr<Schema>;
 
-/// `or` lists the errors that are particular to a route. `|` adds a body to a route whose released type has none.
+/// `or` lists the errors that are particular to a route. `|` adds an input to a route whose released type has none.
 macro_rules! routes {
     ($($(#[doc = $doc:literal])+
        $name:ident: $method:ident $path:literal, $input:ty $(| $added:ty)? => $status:literal $media:ident $output:ty
@@ -102,7 +102,7 @@ routes! {
     /// The metrics, for Prometheus.
     METRICS: Get "/metrics", () => 200 TEXT String;
     /// The members, for the service discovery of Prometheus. 503 until this member knows them.
-    TARGETS: Get "/v1/sd", () => 200 JSON Vec<Target>;
+    TARGETS: Get "/v1/sd", () | crate::TargetsQuery => 200 JSON Vec<Target>;
     /// The cluster live, as a page for browsers.
     DASHBOARD: Get "/", () => 200 HTML String;
     /// The OpenAPI document of this API.

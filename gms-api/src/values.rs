@@ -118,7 +118,7 @@ pub(crate) fn words_schema(doc: &str, words: &[&str]) -> utoipa::openapi::RefOr<
 }
 
 /// The first few items, because a job can have a thousand candidates.
-pub(crate) fn some(mut items: impl Iterator<Item = String>) -> String {
+pub fn some(mut items: impl Iterator<Item = String>) -> String {
     let first = items.by_ref().take(5).collect::<Vec<_>>().join(", ");
     match items.count() {
         0 => first,

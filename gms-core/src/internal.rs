@@ -302,3 +302,8 @@ pub fn order_bootstrap(
 pub fn shown_seat(seat: &crate::event::SeedRow) -> SeedName {
     seat.name.shown(seat.member.as_deref())
 }
+
+/// Tags as text.
+pub mod tags {
+    pub use crate::member::tags::{check, explain_no_match, parse_filter, parse_one, parse_setting};
+}

@@ -8,6 +8,7 @@
 mod delta;
 mod requests;
 pub(crate) mod services;
+pub(crate) mod tags;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -307,6 +308,13 @@ pub enum RecordFault {
         "a member has at most 16 tags, with keys of 1 to 64 bytes and values of at most 128: leave some out, or shorten them"
     )]
     Tags,
+    /// A key has two values, or a tag would be read as other tags in a filter. Only a member's own tags are
+    /// checked for that.
+    #[error(
+        "a key has one value, and no tag may read as other tags in a list such as a=1,b=2: set each key once, and \
+         choose other signs than a comma, or than = in a key"
+    )]
+    AmbiguousTags,
     /// Too many roles, or one with too long a name.
     #[error(
         "a member wants at most 2048 roles, with names of 1 to 64 bytes: leave some out, or shorten them"

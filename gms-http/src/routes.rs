@@ -13,6 +13,7 @@ mod members;
 mod monitoring;
 mod own;
 mod past;
+mod queries;
 mod rights;
 mod roles;
 mod runs;

@@ -303,10 +303,9 @@ fn a_malformed_event_id_is_refused() {
 }
 
 #[test]
-fn only_prometheus_waits_for_a_new_cluster_to_fill() {
+fn targets_wait_for_a_new_cluster_to_fill() {
     let running = serve(State::Resting, Writes::Anyone);
-    assert_eq!(running.ask("GET /v1/sd", "", "").0, 200);
-    assert_eq!(running.ask("GET /v1/sd", "X-Prometheus-Refresh-Interval-Seconds: 60\r\n", "").0, 503);
+    assert_eq!(running.ask("GET /v1/sd", "", "").0, 503);
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub struct Error {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The client's address, secret or CA can't be used.
+    /// The client's address, secret, CA or filter can't be used.
     #[error("the client's settings are invalid ({0})")]
     Invalid(String),
     /// No connection could be made.

@@ -17,7 +17,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_core::internal::PARTIAL;
+use gms_core::internal::{PARTIAL, tags};
 use tokio::time::Instant;
 
 use super::changes::ChangeSignal;
@@ -41,8 +41,8 @@ pub struct MemberWatch {
     /// Whether the last reading failed. The next list is then returned even if it is unchanged.
     has_failed: bool,
     accepts_stale: bool,
-    /// A serving list's filter, as `key=value,key=value`. `None` follows all members.
-    serving_tags: Option<String>,
+    /// A serving list's filter. `None` follows all members.
+    serving_tags: Option<Vec<(String, String)>>,
     /// The members that the watch lists for a member that has restarted behind a cut.
     kept: Vec<Member>,
 }
@@ -84,11 +84,11 @@ impl Client {
 
     /// Follows the members that have all these tags, and should get requests now.
     ///
-    /// The member does the filtering. A tag can't have a comma.
+    /// The member does the filtering. Each reading fails if a tag has a comma, or a key has two values.
     /// The watch also gives [stale lists](MemberWatch::with_stale).
     pub fn watch_serving(&self, tags: &[(&str, &str)]) -> MemberWatch {
-        let tags: Vec<_> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        MemberWatch { serving_tags: Some(tags.join(",")), ..self.watch_members().with_stale() }
+        let tags = tags.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+        MemberWatch { serving_tags: Some(tags), ..self.watch_members().with_stale() }
     }
 
     async fn serving(&self, query: ServingQuery) -> Result<MemberList, Error> {
@@ -203,9 +203,11 @@ impl MemberWatch {
         let last = self.last.as_ref().map(|last| &last.list);
         // The cluster whose stale list is acceptable: only that of the last list.
         let stale_of = if self.accepts_stale { last.map(|it| it.cluster_id.clone()) } else { None };
-        let (list, leases_ended) = if self.serving_tags.is_some() {
+        let (list, leases_ended) = if let Some(filter) = &self.serving_tags {
+            tags::check(filter).map_err(|why| client.error(ErrorKind::Invalid(why)))?;
+            let pairs: Vec<_> = filter.iter().map(|(key, value)| format!("{key}={value}")).collect();
             let after = last.map(|it| it.version.clone());
-            let query = ServingQuery { tag: self.serving_tags.clone(), after, wait_ms: Some(0), stale_of };
+            let query = ServingQuery { tag: Some(pairs.join(",")), after, wait_ms: Some(0), stale_of };
             // A new cluster gives no serving list until it has waited out the old cluster's leases.
             let leases_ended = true;
             (client.serving(query).await.inspect_err(&mut back_off)?, leases_ended)

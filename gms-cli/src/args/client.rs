@@ -67,7 +67,10 @@ leaving or cut off from the majority. --watch keeps its last list meanwhile.";
 #[command(after_help = MEMBERS_EXAMPLES)]
 pub(crate) struct MembersArgs {
     /// Show only members with all these tags, separated by commas
-    #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = |text: &str| values::tag(text.trim_start()))]
+    #[arg(id = "tag", long = "tag", value_name = "KEY=VALUE", value_parser = values::tag_filter)]
+    pub(super) tag_lists: Vec<String>,
+    /// The tags in those lists.
+    #[arg(skip)]
     pub(crate) tag: Vec<(String, String)>,
     /// Show only the members that should get requests now
     ///

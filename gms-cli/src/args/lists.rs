@@ -3,15 +3,15 @@
 //! clap splits at one character only, and makes one value of each argument. So a parser in `values`
 //! checks the items and joins them with commas, and [`split`] takes them apart after parsing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use gms_core::internal::tags;
 use gms_text::{excerpt, list};
 
 use super::{CertsArgs, CertsCommand, Command, RunArgs, SeedsArgs, SeedsCommand, TagArgs, TagCommand};
-
-const LAST_COUNTS: &str = "only the last counts";
+use crate::exit::Failure;
 
 /// Gives each item of each list a value of its own. Returns warnings about lists that stay whole.
 pub(super) fn split(command: &mut Command) -> Vec<String> {
@@ -19,7 +19,10 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
         return split_member(run);
     }
     match command {
-        Command::Members(args) => return doubtful_filter(&args.tag),
+        Command::Members(args) => {
+            args.tag = args.tag_lists.iter().flat_map(|text| tags::parse_filter(text)).flatten().collect();
+            return doubtful_filter(&args.tag);
+        }
         Command::Bootstrap(args) => flatten(&mut args.lost),
         Command::Recover(args) => flatten(&mut args.lost),
         Command::Seeds(SeedsArgs {
@@ -32,7 +35,7 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
         }
         Command::Certs(CertsArgs { what: CertsCommand::Member { hosts, .. } }) => flatten(hosts),
         Command::Tag(TagArgs { command: TagCommand::Set { tags, .. } }) => {
-            return doubtful_tags(tags, LAST_COUNTS, "give each its own argument");
+            return doubtful_tags(tags, "give each its own argument");
         }
         Command::Tag(TagArgs { command: TagCommand::Remove { keys, .. } }) => {
             let joined = keys.iter().filter(|key| list(key).ne([key.as_str()]));
@@ -53,8 +56,9 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
 /// The same for the flags of a member.
 pub(crate) fn split_member(args: &mut RunArgs) -> Vec<String> {
     flatten(&mut args.join);
-    args.member.tag.retain(|(key, _)| !key.is_empty());
-    let mut warnings = doubtful_tags(&args.member.tag, LAST_COUNTS, "separate them by commas");
+    let member = &mut args.member;
+    member.tag = member.tag_lists.iter().flat_map(|text| tags::parse_setting(text)).flatten().collect();
+    let mut warnings = doubtful_tags(&member.tag, "separate them by commas");
     let mut seen = BTreeSet::new();
     // A typing mistake here leaves a cluster with fewer seeds than its operator counts on.
     let repeated = args.join.extract_if(.., |seed| !seen.insert(seed.clone()));
@@ -66,14 +70,16 @@ fn flatten(lists: &mut Vec<String>) {
     *lists = lists.iter().flat_map(|text| list(text)).map(String::from).collect();
 }
 
-/// A tag may contain any character, so GMS can only point out what looks like a mistake.
-fn doubtful_tags(tags: &[(String, String)], if_repeated: &str, for_several: &str) -> Vec<String> {
-    let mut seen = BTreeMap::new();
+/// Refuses tags that contradict each other, or that would mean something else in a list.
+pub(crate) fn check_tags(given: &[(String, String)]) -> Result<(), Failure> {
+    tags::check(given).map_err(|why| Failure::usage(excerpt(&why)))
+}
+
+/// A tag may contain almost any character, so GMS can only point out what looks like a mistake.
+fn doubtful_tags(tags: &[(String, String)], for_several: &str) -> Vec<String> {
     let doubts = tags.iter().filter_map(|(key, value)| {
         let is_quoted = |text: &str| text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']);
-        Some(if seen.insert(key, value).is_some_and(|earlier| earlier != value) {
-            format!("the tag {key} has several values, and a member has one for each key: {if_repeated}")
-        } else if list(value).skip(1).any(|item| item.contains('=')) {
+        Some(if list(value).skip(1).any(|item| item.contains('=')) {
             format!("the tag {key} has the value {value:?}: for several tags, {for_several}")
         } else if [key, value].iter().any(|text| text.trim() != *text || is_quoted(text)) {
             format!("the tag {key:?} with the value {value:?} keeps its spaces and quotes: write KEY=VALUE without them")
@@ -98,7 +104,7 @@ fn doubtful_filter(tags: &[(String, String)]) -> Vec<String> {
                 "--tag has no operators or patterns, so it looks for the key {key:?} with the value {value:?}"
             ))
         })
-        .chain(doubtful_tags(tags, "no member matches", "separate them by commas"))
+        .chain(doubtful_tags(tags, "separate them by commas"))
         .collect()
 }
 

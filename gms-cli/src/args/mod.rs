@@ -118,7 +118,9 @@ impl Cli {
     #[cfg(test)]
     pub(crate) fn from_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Self, clap::Error> {
         let matches = environment::without_variables(Self::command()).try_get_matches_from(words)?;
-        Self::from_arg_matches(&matches)
+        let mut cli = Self::from_arg_matches(&matches)?;
+        lists::split(&mut cli.command);
+        Ok(cli)
     }
 }
 

@@ -301,7 +301,10 @@ pub(crate) struct MemberArgs {
     /// Tag that other members can see, such as zone=eu-1
     ///
     /// Separate tags by commas, or repeat the flag.
-    #[arg(long, env = "GMS_TAG", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = values::listed_tag, hide_short_help = true)]
+    #[arg(id = "tag", long = "tag", env = "GMS_TAG", value_name = "KEY=VALUE", value_parser = values::tag_setting, hide_short_help = true)]
+    pub(super) tag_lists: Vec<String>,
+    /// The tags in those lists.
+    #[arg(skip)]
     pub(crate) tag: Vec<(String, String)>,
     /// File that keeps the largest token
     ///

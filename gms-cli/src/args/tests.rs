@@ -190,10 +190,10 @@ fn seeds_may_be_repeated_and_separated_by_commas() {
 }
 
 #[test]
-fn only_tags_are_split_by_clap() {
+fn no_list_is_split_by_clap() {
     for (name, command) in commands() {
-        for arg in command.get_arguments().filter(|arg| arg.get_value_delimiter().is_some()) {
-            assert_eq!(arg.get_id(), "tag", "{name}: parse this list as lists.rs says");
+        for arg in command.get_arguments() {
+            assert_eq!(arg.get_value_delimiter(), None, "{name}: parse {} as lists.rs says", arg.get_id());
         }
     }
 }

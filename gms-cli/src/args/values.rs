@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{HostName, Join, VOTERS_MAX, cure_of_malformed, parse_join};
+use gms_core::internal::{HostName, Join, VOTERS_MAX, cure_of_malformed, parse_join, tags};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
@@ -178,12 +178,22 @@ pub(crate) fn moment(text: &str) -> Result<Moment, String> {
     })
 }
 
-/// Parses `K=V`.
-pub(crate) fn tag(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err(String::from("not a tag: write it as KEY=VALUE, such as zone=eu-1")),
-    }
+/// Checks a list of a member's tags.
+pub(super) fn tag_setting(text: &str) -> Result<String, String> {
+    tags::parse_setting(text).map(|_| text.into()).map_err(|why| excerpt(&why))
+}
+
+/// Checks a list of tags to look for.
+pub(super) fn tag_filter(text: &str) -> Result<String, String> {
+    // An unset variable must not select all members.
+    let checked =
+        if text.is_empty() { tags::parse_one(text).map(drop) } else { tags::parse_filter(text).map(drop) };
+    checked.map(|()| text.into()).map_err(|why| excerpt(&why))
+}
+
+/// Parses one `KEY=VALUE`.
+pub(super) fn tag(text: &str) -> Result<(String, String), String> {
+    tags::parse_one(text).map_err(|why| excerpt(&why))
 }
 
 /// Parses the name of a role.
@@ -424,12 +434,4 @@ fn hosts(text: &str, host: fn(&str) -> Result<String, String>) -> Result<String,
         host(item).map_err(|why| format!("{:?} {why}", excerpt(item)))
     };
     Ok(list(text).map(parse).collect::<Result<Vec<_>, _>>()?.join(","))
-}
-
-/// Parses what stands between two commas of `--tag`. `lists::split` drops the empty ones.
-pub(super) fn listed_tag(text: &str) -> Result<(String, String), String> {
-    match text.trim_start() {
-        "" => Ok(Default::default()),
-        text => tag(text),
-    }
 }

@@ -12,11 +12,12 @@ use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind, MemberWatch};
-use gms_api::internal::{ChangeSignal, FORMING, current_list, recent_removals};
+use gms_api::internal::{ChangeSignal, FORMING, current_list, explain_no_match, recent_removals};
 use gms_api::{Member, MemberList, View};
 use gms_core::clock;
 
 use super::past::VIEWS;
+use super::view::explain_no_name;
 use super::watch::watch;
 use crate::args::{MembersArgs, StatusFilter};
 use crate::exit::{Code, Failure};
@@ -26,6 +27,7 @@ use program::Delivery;
 use selection::{Recent, is_same, select};
 
 pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
+    crate::args::lists::check_tags(&args.tag)?;
     let (member, json) = (remote::reader(&args.list.at)?, args.list.json);
     if !args.program.is_empty() {
         return member.ask(async |client| {
@@ -51,6 +53,9 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     if !args.list.watch {
         let view = member.ask(async |client| settled_view(client, args).await)?;
         output::line(&(text(args, &view)? + &removals(&member, args, &view)))?;
+        if let Some(why) = no_match(args, &view.members) {
+            output::complain(&why);
+        }
         if args.list.status == Some(StatusFilter::Alive)
             && !(json || args.skip_quiet)
             && select(args, &view.members, &Recent::default()).iter().any(|it| it.quiet == Some(true))
@@ -67,8 +72,10 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         let last = RefCell::new(None::<String>);
         return watch(&member, false, || {
             let mut last = last.borrow_mut();
-            let shown = match text(args, &member.ask(best_view)?) {
-                Ok(table) => last.insert(table).clone(),
+            let view = member.ask(best_view)?;
+            let note = no_match(args, &view.members).map(|why| format!("\n{}", gms_text::escape(&why)));
+            let shown = match text(args, &view) {
+                Ok(table) => last.insert(table + &note.unwrap_or_default()).clone(),
                 Err(Failure { sentence, .. }) => match &*last {
                     Some(table) => format!("{table}\nKeeping the last list: {sentence}"),
                     None => sentence,
@@ -79,6 +86,14 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
     }
     let print = |list: &Delivery| output::line(&show(list.members.as_slice(), json, table));
     member.ask(async |client| follow(client, args, &print).await)
+}
+
+/// Says what there is, if `--tag` or `--name` matches no member. A serving list has its own warning for that.
+fn no_match(args: &MembersArgs, all: &[Member]) -> Option<String> {
+    if args.serving {
+        return None;
+    }
+    explain_no_match(all, &args.tag).or_else(|| explain_no_name(&args.list, all))
 }
 
 fn table(members: &[Member], paint: Paint) -> String {
@@ -213,9 +228,9 @@ async fn follow(
                 if !must_wait && !last.as_ref().is_some_and(is_known) {
                     deliver(last.insert(Delivery { members, lost: list.lost }))?;
                 }
-                match list.warning {
-                    why if must_wait || list.stale => {
-                        format!("{meanwhile}: {}", why.as_deref().unwrap_or(FORMING))
+                match list.warning.clone().or_else(|| no_match(args, &list.members)) {
+                    _ if must_wait || list.stale => {
+                        format!("{meanwhile}: {}", list.warning.as_deref().unwrap_or(FORMING))
                     }
                     Some(why) => why,
                     None => {

@@ -29,6 +29,7 @@ pub(crate) fn tag(args: &TagArgs) -> Result<Code, Failure> {
     let mut change = TagsRequest::default();
     let member = match &args.command {
         TagCommand::Set { tags, at, secret } => {
+            crate::args::lists::check_tags(tags)?;
             change.set.extend(tags.iter().cloned());
             remote::writer(at, secret)?
         }

@@ -2,7 +2,7 @@
 
 use gms_api::client::{Client, Error};
 use gms_api::convert::variant_name;
-use gms_api::internal::peek_view;
+use gms_api::internal::{peek_view, some};
 use gms_api::{Member, State, View};
 
 use super::watch::watch;
@@ -34,6 +34,9 @@ pub(crate) fn command(args: &ViewArgs) -> Result<Code, Failure> {
     } else {
         Code::Success
     };
+    if let Some(why) = explain_no_name(args, &view.members) {
+        output::complain(&why);
+    }
     output::line(&filtered(view))?;
     Ok(code)
 }
@@ -51,6 +54,18 @@ pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
     };
     args.status.map(variant_name).is_none_or(has_status)
         && args.name.as_ref().is_none_or(|name| name.is_match(&member.name))
+}
+
+/// Says which names there are, if `--name` matches none of them.
+pub(super) fn explain_no_name(args: &Listing, members: &[Member]) -> Option<String> {
+    let pattern = args.name.as_ref()?;
+    if members.is_empty() || members.iter().any(|it| pattern.is_match(&it.name)) {
+        return None;
+    }
+    Some(format!(
+        "no name matches {pattern}: the members are {}",
+        some(members.iter().map(|it| it.name.clone()))
+    ))
 }
 
 /// The facts that `--watch` compares to detect a change. They exclude measurements, and the view's number,

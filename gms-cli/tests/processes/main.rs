@@ -23,6 +23,7 @@ mod doctor;
 mod durable;
 mod embedded;
 mod expiry;
+mod filters;
 mod followers;
 mod full_disk;
 mod health;

@@ -22,6 +22,7 @@ use std::time::Duration;
 use crate::member::services::{
     HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, named_service, named_services,
 };
+use crate::member::tags::explain_no_match;
 use crate::member::{Member, MemberId};
 use crate::model::identity::is_one_host;
 use crate::time::Timestamp;
@@ -135,7 +136,7 @@ pub(crate) struct Ledger {
 pub struct Choice {
     /// The members that should get requests, in the view's order.
     pub members: Vec<Arc<Member>>,
-    /// Says why, if they are listed against advice or the pool is awaited.
+    /// Says why, if they are listed against advice, the pool is awaited, or no member has its tags.
     pub warning: Option<String>,
     /// Whether the list is empty, but a follower should keep the one that it has.
     pub is_awaited: bool,
@@ -264,6 +265,9 @@ impl Ledger {
         choice.is_awaited =
             !must_drop && (may_return || pool.clone().any(|it| state(it) == Service::Unchecked));
         choice.warning = choice.is_awaited.then(|| "no member serves, but some may just be starting".into());
+        if !choice.is_awaited && pool.clone().next().is_none() {
+            choice.warning = explain_no_match(tags, self.view.records().map(|it| &it.tags));
+        }
         choice
     }
 

@@ -17,7 +17,7 @@ use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::engine::Setup;
 use crate::event::causes::{Advice, founding};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag, with_services};
-use crate::member::{Endpoint, MemberId, is_name};
+use crate::member::{Endpoint, MemberId, RecordFault, is_name, tags};
 use crate::member::{NamedService, ServiceFault};
 use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 use crate::model::token::Token;
@@ -209,6 +209,8 @@ impl Builder {
     }
 
     /// Adds a tag that other members can read in the view.
+    ///
+    /// The start fails if a key has two values, or if a filter would read the tag as several, like `a=1,b=2`.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.tags.push((key.into(), value.into()));
         self
@@ -608,6 +610,10 @@ impl Builder {
     /// the hosts of `any:`.
     fn complete_setup(&self) -> Result<(Setup, Vec<SeedName>), StartError> {
         let (join, mut setup) = (parse_join(&self.seeds)?, self.setup.clone());
+        if tags::check(&setup.tags).is_err() {
+            let name = setup.name.unwrap_or_default();
+            return Err(StartError::Member { name, fault: RecordFault::AmbiguousTags });
+        }
         let config = &mut setup.config;
         config.seat = self.seat.as_deref().map(SeedName::parse_given).transpose()?;
         config.timing.member_timeout = self.member_timeout.or(config.timing.member_timeout);

@@ -48,15 +48,15 @@ impl Call {
         let path = self.head.extensions.get::<NestedPath>()?.as_str();
         (!path.contains('{')).then(|| path.trim_end_matches('/'))
     }
-
-    /// Sets the type that `body` and `query` parse.
-    pub(super) fn taking<In>(self) -> Call<In> {
-        let Self { app, name, port, caller, head, body, .. } = self;
-        Call { app, name, port, caller, head, body, input: PhantomData }
-    }
 }
 
 impl<In> Call<In> {
+    /// Sets the type that `body` and `query` parse.
+    pub(super) fn taking<Other>(self) -> Call<Other> {
+        let Self { app, name, port, caller, head, body, .. } = self;
+        Call { app, name, port, caller, head, body, input: PhantomData }
+    }
+
     /// Drops the request. Call this before a long wait: the head and body keep a read buffer of 8 KiB
     /// alive, while hyper reads into a new one to notice a hang-up.
     pub(super) fn into_app(self) -> Arc<App> {

@@ -20,7 +20,6 @@ use crate::problem::Problem;
 /// Silence after which a comment is sent, so that both ends notice a dead connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// Unknown parameters are ignored, as in all releases.
 #[derive(serde::Deserialize)]
 struct Query {
     /// Whether to add the early warnings about missed heartbeats: `member_quiet` and `member_heard`.

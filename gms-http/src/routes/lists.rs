@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use futures_util::stream::{self, StreamExt as _};
 use gms_api::convert;
-use gms_api::internal::{FORMING, list_or_stale, listed_in, narrow, shrinks_by_restart};
+use gms_api::internal::{FORMING, filter_by_tags, list_or_stale, listed_in, narrow, shrinks_by_restart};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
 use gms_core::event::{MemberRow, MemberStatus};
 use gms_core::internal::{PARTIAL, Shown};
-use gms_core::view::{View, ViewMember};
+use gms_core::view::{View, ViewId, ViewMember};
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
+use super::queries;
 use crate::app::App;
 use crate::problem::Problem;
 
@@ -31,34 +31,32 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many changes share one look at the list. A new stream begins with one for each member.
 const CHANGES_MAX: usize = 1024;
 
+const QUERY_ADVICE: &str = "send tag=KEY=VALUE,KEY=VALUE, after=VERSION and wait_ms=MILLISECONDS, each once";
+
+/// Which of the members with the query's tags a follower wants.
+#[derive(Clone, Copy)]
+enum Wanted {
+    All,
+    Serving,
+}
+
 pub(super) async fn members(call: Call<MembersQuery>) -> Result<MemberList, Problem> {
-    let query = call.query("send after=VERSION and wait_ms=MILLISECONDS")?;
+    let query = call.query(QUERY_ADVICE)?;
     let app = call.into_app();
-    wait(&app, query, None).await
+    wait(&app, query, Wanted::All).await
 }
 
 pub(super) async fn serving(call: Call<ServingQuery>) -> Result<MemberList, Problem> {
-    let asked = call.query("send tag=KEY=VALUE,KEY=VALUE, after=VERSION and wait_ms=MILLISECONDS")?;
-    let parse = |tag: &str| match tag.trim_start().split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => {
-            Err(Problem::new(StatusCode::BAD_REQUEST, format!("{tag:?} is not a tag: write it as KEY=VALUE")))
-        }
-    };
-    let tags =
-        asked.tag.unwrap_or_default().split_terminator(',').map(parse).collect::<Result<Vec<_>, _>>()?;
-    let mut query = MembersQuery::default();
-    (query.after, query.wait_ms, query.stale_of) = (asked.after, asked.wait_ms, asked.stale_of);
+    // Both queries have the same fields.
+    let call = call.taking::<MembersQuery>();
+    let query = call.query(QUERY_ADVICE)?;
     let app = call.into_app();
-    wait(&app, query, Some(&tags)).await
+    wait(&app, query, Wanted::Serving).await
 }
 
-/// Answers once the list differs from the follower's. With `serving_tags`, that is the serving list.
-async fn wait(
-    app: &App,
-    query: MembersQuery,
-    serving_tags: Option<&[(String, String)]>,
-) -> Result<MemberList, Problem> {
+/// Answers once the list differs from the follower's.
+async fn wait(app: &App, query: MembersQuery, wanted: Wanted) -> Result<MemberList, Problem> {
+    let tags = queries::filter(query.tag.as_deref())?;
     let end =
         Instant::now() + Duration::from_millis(query.wait_ms.unwrap_or(WAIT_DEFAULT_MS).min(WAIT_MAX_MS));
     // The members of the follower's previous list.
@@ -75,8 +73,11 @@ async fn wait(
         if query.after.as_ref().is_some_and(|version| shrinks_by_restart(&list, version)) {
             return Err(unknown(PARTIAL));
         }
-        if let Some((tags, view)) = serving_tags.zip(records) {
-            narrow(&mut list, tags, app.control.choose_serving(view, tags, &listed));
+        match (wanted, records) {
+            (Wanted::Serving, Some(view)) => {
+                narrow(&mut list, &tags, app.control.choose_serving(view, &tags, &listed))
+            }
+            _ => filter_by_tags(&mut list, &tags),
         }
         if list.awaited && !listed.is_empty() {
             return Err(unknown(&list.warning.unwrap_or_default()));
@@ -123,9 +124,18 @@ fn with_held(
 
 /// Describes a member outside the view. It counts as alive, because a follower may filter by that.
 pub(super) fn held_row(list: &View, held: &ViewMember) -> gms_api::Member {
+    unmeasured(Some(list), &held.member, held.joined_in)
+}
+
+/// Describes a member by its record alone.
+pub(super) fn unmeasured(
+    list: Option<&View>,
+    member: &gms_core::Member,
+    joined_in: ViewId,
+) -> gms_api::Member {
     let row = MemberRow {
-        member: gms_core::Member::clone(&held.member),
-        joined_in: held.joined_in,
+        member: member.clone(),
+        joined_in,
         status: MemberStatus::Alive,
         silent_for: Duration::ZERO,
         watched_by: None,
@@ -133,7 +143,7 @@ pub(super) fn held_row(list: &View, held: &ViewMember) -> gms_api::Member {
         loss_in: 0.0,
         loss_out: 0.0,
     };
-    convert::member(Some(list), &row)
+    convert::member(list, &row)
 }
 
 /// The 503 answer that tells a follower to keep its last list.

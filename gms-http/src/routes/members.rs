@@ -15,14 +15,23 @@ use crate::problem::Problem;
 /// Longest reason, in bytes: it travels in a view's change to every member.
 const REASON_BYTES_MAX: usize = 512;
 
-pub(super) async fn view(Call { app, head, .. }: Call) -> Result<View, Problem> {
-    let has = |pair: &str| head.uri.query().is_some_and(|query| query.split('&').any(|it| it == pair));
+#[derive(serde::Deserialize)]
+struct ViewQuery {
+    follows: Option<bool>,
+    #[serde(default)]
+    held: bool,
+}
+
+pub(super) async fn view(call: Call) -> Result<View, Problem> {
+    let call = call.taking::<ViewQuery>();
+    let query = call.query("send follows=false and held=true, or leave them out")?;
+    let app = call.into_app();
     // The answer says who is quiet, so only the caller knows that it is no follower.
-    let follows = !has("follows=false");
+    let follows = query.follows.unwrap_or(true);
     if follows {
         app.control.note_follower();
     }
-    if follows || has("held=true") {
+    if follows || query.held {
         return Ok(followed_view(&app).await?.0);
     }
     Ok(app.present_state().await?.view)

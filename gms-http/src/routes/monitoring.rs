@@ -7,18 +7,22 @@ use std::net::SocketAddr;
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, header};
 use gms_api::convert::{self, variant_name};
-use gms_api::{Health, Healthy, Inbound, Outage, Ready, Target, routes};
+use gms_api::internal::selected_by;
+use gms_api::{Health, Healthy, Inbound, Member, Outage, Ready, Target, TargetsQuery, routes};
 use gms_core::event::State;
+use gms_core::internal::{named_service, service_in};
+use gms_core::view::ViewId;
 
 use super::call::Call;
-use super::lists::unknown;
+use super::lists::{unknown, unmeasured};
+use super::queries;
 use crate::app::Age;
 use crate::problem::Problem;
 
 /// The text format that all versions of Prometheus read.
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Marks each request of the service discovery: <https://prometheus.io/docs/prometheus/latest/http_sd/>.
-const DISCOVERY_HEADER: &str = "x-prometheus-refresh-interval-seconds";
+/// The tag with the port of a member's HTTP interface.
+const HTTP_TAG: &str = "http";
 
 pub(super) async fn healthy(call: Call) -> Result<Healthy, Problem> {
     call.app.status().await.map(|_| convert::healthy())
@@ -78,42 +82,42 @@ pub(super) async fn metrics(
     Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], all.to_string()))
 }
 
-/// `GET /v1/sd`: each member as a target. The others are expected to serve HTTP on the same port as this one, unless their
-/// tag `http` names another.
+/// `GET /v1/sd`: each member that the filter selects, as a target.
 pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
     let path = call.prefix().map(|prefix| format!("{prefix}{}", routes::METRICS.spec.path));
+    let call = call.taking::<TargetsQuery>();
+    let filter = queries::filter(call.query("send tag=KEY=VALUE,KEY=VALUE once")?.tag.as_deref())?;
     let Call { app, port, head, .. } = call;
     let asked_port = || Authority::try_from(head.headers.get(header::HOST)?.as_bytes()).ok()?.port_u16();
     let own_port = port.or_else(|| head.uri.port_u16()).or_else(asked_port).unwrap_or(80);
     let status = app.status().await?;
-    let target = |member: &gms_core::member::Member| {
-        let port = member.tags.iter().find(|(key, _)| key == "http").and_then(|(_, port)| port.parse().ok());
-        let addr = SocketAddr::new(member.endpoint.addr.ip(), port.unwrap_or(own_port));
+    let target = |record: &gms_core::Member| {
+        let member = selected_by(&unmeasured(None, record, ViewId::default()), &filter)?;
         let mut target = Target::default();
-        target.targets.push(addr.to_string());
         let labels = &mut target.labels;
         labels.insert("cluster".into(), app.cluster.as_str().into());
-        labels.insert("member".into(), member.name.as_str().into());
-        labels.extend(path.clone().map(|path| ("__metrics_path__".into(), path)));
-        labels.extend(
-            member
-                .tags
-                .iter()
-                .map(|(key, value)| (format!("__meta_gms_tag_{}", label(key)), value.as_str().into())),
-        );
-        target
+        labels.insert("member".into(), member.name.clone());
+        if let Some(addr) = service_target(record, &member, &filter) {
+            target.targets.push(addr);
+        } else {
+            // The others are expected to serve HTTP on the same port as this one, unless a tag names another.
+            let port = record.tag(HTTP_TAG).and_then(|port| port.parse().ok()).unwrap_or(own_port);
+            target.targets.push(SocketAddr::new(record.endpoint.addr.ip(), port).to_string());
+            labels.extend(path.clone().map(|path| ("__metrics_path__".into(), path)));
+        }
+        let tags = member.tags.into_iter();
+        labels.extend(tags.map(|(key, value)| (format!("__meta_gms_tag_{}", label(&key)), value)));
+        Some(target)
     };
     let list = app.control.member_list();
     let shown = list.shown();
-    if shown.partial.is_some() && head.headers.contains_key(DISCOVERY_HEADER) {
+    if shown.partial.is_some() {
         return Err(unknown(gms_core::internal::PARTIAL));
     }
     // The status may be a step ahead of the list.
     let is_current = status.state == State::Member && shown.list.is_none();
     let last = if is_current { status.view.as_ref() } else { list.last_current() };
-    // Programs read the targets as soon as their member has joined. Only Prometheus waits for a new cluster to fill.
-    let takes_partial = status.state == State::Resting && !head.headers.contains_key(DISCOVERY_HEADER);
-    if last.is_none() && status.state != State::Isolated && !takes_partial {
+    if last.is_none() && status.state != State::Isolated {
         // Prometheus keeps its targets after an error, but would drop those that a partial list lacks.
         return Err(unknown("this member has no current list"));
     }
@@ -123,7 +127,14 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
     let known = status.members.iter().map(|row| &row.member).chain(alone);
     let mut names = std::collections::BTreeSet::new();
     let all = known.chain(last.iter().flat_map(|view| view.records()));
-    Ok(all.filter(|member| names.insert(member.name.clone())).map(target).collect())
+    Ok(all.filter(|member| names.insert(member.name.clone())).filter_map(target).collect())
+}
+
+/// Returns the address of the service that the `filter` names. `entry` is what it has selected of the `record`.
+fn service_target(record: &gms_core::Member, entry: &Member, filter: &[(String, String)]) -> Option<String> {
+    let is_named = named_service(&record.tags, service_in(filter)?).is_some();
+    // With one service, the tag may well say where its metrics are.
+    entry.service_addr.clone().filter(|_| is_named || record.tag(HTTP_TAG).is_none())
 }
 
 /// `key` with the characters that labels allow.

@@ -5,7 +5,7 @@ use gms_api::convert::{self, HEALTH_TAG, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
 use gms_core::CommandError;
 use gms_core::event::{State, StopReason};
-use gms_core::internal::{SERVICE_TAG, is_services_tag, services_of};
+use gms_core::internal::{SERVICE_TAG, is_services_tag, services_of, tags};
 use gms_core::member::ServiceFault;
 use gms_core::wire::WireVersion;
 
@@ -70,6 +70,8 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
     if set.is_empty() && remove.is_empty() {
         return Err(Problem::invalid(format!("no tag is named: {SHAPE}")));
     }
+    let pairs = Vec::from_iter(set.clone());
+    tags::check(&pairs).map_err(|why| Problem::invalid(gms_text::excerpt(&why)))?;
     let has_check = call.app.extras.config.as_ref().is_some_and(|it| it.has_health_check == Some(true));
     if has_check && set.keys().chain(&remove).any(|key| key == HEALTH_TAG) {
         return Err(Problem::conflict(format!(
@@ -81,7 +83,7 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
     if !matches!(status.state, State::Member | State::Resting) {
         return Err(CommandError::NotNow.into());
     }
-    let tags = call.app.control.change_tags(set.into_iter().collect(), remove).await?;
+    let tags = call.app.control.change_tags(pairs, remove).await?;
     let own_tags = tags.into_iter().filter(|(key, _)| !is_services_tag(key));
     Ok(convert::tags_accepted(status.me.name, own_tags.collect()))
 }

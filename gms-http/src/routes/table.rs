@@ -17,6 +17,7 @@ use serde::Serialize;
 use super::auth;
 use super::call::Call;
 use super::commands::Pending;
+use super::queries;
 use super::rights::Right;
 use crate::app::{Access, App, BODY_BYTES_MAX, Limits, TURNS_BYTES_MAX};
 use crate::caller::Caller;
@@ -118,6 +119,7 @@ impl Gate {
         if right == Right::Operator && !caller.is_operator {
             return Err(caller.refuse(&self.app).await);
         }
+        queries::check(spec, &head.uri)?;
         // The list of all roles stays, because the dashboard and `gms drain` read it.
         if (spec.path.starts_with("/v1/roles/") || spec.path.starts_with("/v1/claims"))
             && self.app.control.is_members_only()

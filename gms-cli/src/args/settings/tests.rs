@@ -20,7 +20,8 @@ fn run(text: &str, args: &[&str]) -> Box<RunArgs> {
 fn a_file_sets_what_no_flag_sets() {
     let text =
         "join = [\"a:1\", \"b\"]\nmember_timeout = \"2s\"\nno_rejoin = true\ntag = \"zone=eu,rack=7\"\n";
-    let args = run(text, &["--member-timeout", "3s"]);
+    let mut args = run(text, &["--member-timeout", "3s"]);
+    crate::args::lists::split_member(&mut args);
     assert_eq!(args.join, ["a:1", "b:7790"]);
     assert_eq!(args.timing.member_timeout, Some(std::time::Duration::from_secs(3)));
     assert!(args.member.no_rejoin);

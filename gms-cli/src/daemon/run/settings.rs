@@ -122,6 +122,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         (Some(Advertised::On(network)), None) => builder = builder.advertise_on(network.clone()),
         (Some(Advertised::Named(_)) | None, None) => {}
     }
+    crate::args::lists::check_tags(&args.member.tag)?;
     for (key, value) in &args.member.tag {
         builder = builder.tag(key.clone(), value.clone());
     }

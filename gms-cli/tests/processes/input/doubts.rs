@@ -5,10 +5,7 @@ use super::*;
 #[test]
 fn a_doubtful_setting_gets_only_a_warning() {
     let folder = Folder::new();
-    for (text, doubt) in [
-        ("tag = ['service=web', 'service=api']", "only the last counts"),
-        ("tag = 'service = web'", "keeps its spaces"),
-    ] {
+    for (text, doubt) in [("tag = 'service = web'", "keeps its spaces")] {
         folder.write("gms.toml", text);
         folder.says("config check", 0, doubt);
         folder.member("").wait_log(doubt);
@@ -48,12 +45,7 @@ fn off_wins_over_the_file() {
 #[test]
 fn a_filter_that_cannot_match_is_explained() {
     let folder = Folder::new();
-    for (filter, doubt) in [
-        ("a!=b", "no operators"),
-        ("a==b", "no operators"),
-        ("a=b*", "no operators"),
-        ("a=b,a=c", "no member matches"),
-    ] {
+    for (filter, doubt) in [("a!=b", "no operators"), ("a==b", "no operators"), ("a=b*", "no operators")] {
         folder.says(&format!("members --at unix:absent --tag {filter}"), 1, doubt);
     }
 }

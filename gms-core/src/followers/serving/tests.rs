@@ -182,7 +182,8 @@ fn a_new_cluster_drops_no_unknown_member() {
 fn a_pool_is_awaited_only_briefly() {
     let mut site = Site::new();
     assert_eq!(site.play("s -"), "[1] ?");
-    assert_eq!(site.after(10, "-"), Choice::default());
+    let warning = Some("no member has the tag service=web: give members tags with --tag".into());
+    assert_eq!(site.after(10, "-"), Choice { warning, ..Choice::default() });
 }
 
 #[test]
@@ -231,7 +232,9 @@ proptest! {
             let mut kept = having(&letters, "qfu");
             kept.retain(|n| is_recent(n) || held.contains(n));
             prop_assert_eq!(&numbers(&choice), if last.is_empty() { &kept } else { &last });
-            prop_assert_eq!(choice.warning.is_some(), last.is_empty() && (choice.is_awaited || !kept.is_empty()));
+            let has_no_pool = having(&letters, "x-").len() == letters.len();
+            let is_explained = choice.is_awaited || !kept.is_empty() || has_no_pool;
+            prop_assert_eq!(choice.warning.is_some(), last.is_empty() && is_explained);
             if !choice.is_awaited {
                 held = numbers(&choice);
             }

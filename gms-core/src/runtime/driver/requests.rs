@@ -16,7 +16,7 @@ use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderErr
 use crate::event::{Event, StopReason};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
-use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX};
+use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
 use crate::message::NoteBody;
 use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
@@ -26,6 +26,10 @@ use crate::time::Timestamp;
 
 use super::Driver;
 use super::services::refusal;
+
+fn check_tags(given: &[(String, String)]) -> Result<(), CommandError> {
+    tags::check(given).map_err(|_| CommandError::Record(RecordFault::AmbiguousTags))
+}
 
 impl Driver {
     pub(super) fn publish_peer_report(&self, now: Timestamp, status: &crate::event::Status) {
@@ -141,6 +145,7 @@ impl Driver {
         if set.iter().map(|(key, _)| key).chain(remove).any(|key| is_services_tag(key)) {
             return Err(refusal(ServiceFault::ReservedTag));
         }
+        check_tags(&set)?;
         // Start from the setup's tags, because the view lacks uncommitted changes.
         let mut tags = self.engine.setup().tags.clone();
         tags.retain(|(key, _)| !remove.contains(key));
@@ -155,6 +160,7 @@ impl Driver {
     }
 
     fn replace_tags(&mut self, now: Timestamp, mut tags: Tags) -> Result<Tags, CommandError> {
+        check_tags(&tags)?;
         let has = |tags: &Tags, wanted: &str| tags.iter().any(|(key, _)| key == wanted);
         let old = &self.engine.setup().tags;
         // A program that writes the health tag like any other also expects to clear it that way.
