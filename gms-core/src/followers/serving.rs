@@ -178,7 +178,9 @@ impl Ledger {
             let after = self.view.member(&before.id);
             let is = after.map(|member| self.service(member));
             let has_successor = after.is_none() && self.view.by_name(&before.name).is_some();
-            if is != Some(was) {
+            // Without its last serving moment, the old pool would take a long-dead server for a recent one.
+            let changes_pools = after.is_some_and(|after| after.tag(SERVICE_TAG) != before.tag(SERVICE_TAG));
+            if is != Some(was) || changes_pools {
                 self.former.note(now, None, Change { before: Arc::clone(before), was, is, has_successor });
             } else if after.is_some_and(|after| after.tags == before.tags) {
                 continue;
@@ -188,8 +190,8 @@ impl Ledger {
                 let was = Service::as_heard(&entry, &was_quiet, &was_leaving);
                 let is = match after.map(|it| (it, named_service(&it.tags, service.name()))) {
                     Some((after, Some(service))) => Some(self.service(&service.entry(after))),
-                    // A service that was removed has changed pools, and is not coming back.
-                    Some((_, None)) => continue,
+                    // A removal is an order too: the service is not coming back by itself.
+                    Some((_, None)) => Some(Service::Draining),
                     None => None,
                 };
                 if is != Some(was) {

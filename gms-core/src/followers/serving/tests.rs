@@ -179,6 +179,14 @@ fn a_new_cluster_drops_no_unknown_member() {
 }
 
 #[test]
+fn a_removal_brings_no_long_dead_server_back() {
+    for mut site in [false, true].map(Site::with_form) {
+        site.play("ss fs");
+        assert_eq!(numbers(&site.after(9999, "fo")), [0_u8; 0]);
+    }
+}
+
+#[test]
 fn a_pool_is_awaited_only_briefly() {
     let mut site = Site::new();
     assert_eq!(site.play("s -"), "[1] ?");
