@@ -28,6 +28,11 @@ impl App {
     /// The same without the past, which only a verdict needs.
     pub(crate) async fn present_state(&self) -> Result<LocalState, Problem> {
         let (warnings, status) = (self.warnings().await?, self.status().await?);
+        Ok(self.state_of(status, warnings))
+    }
+
+    /// The same from a `status` and `warnings` that the caller has read.
+    pub(crate) fn state_of(&self, status: Status, warnings: Vec<gms_core::event::Warning>) -> LocalState {
         let mut local = LocalState::new(&self.cluster, status, warnings, clock::unix_us() / 1000);
         self.archive.add_refusals(&mut local);
         local.keys = self.extras.keys.iter().flat_map(|keys| keys.own()).collect();
@@ -54,7 +59,7 @@ impl App {
                 seen.own.expires_at.duration_since(UNIX_EPOCH).ok().map(|end| end.as_secs());
             local.add_authorities(&seen);
         }
-        Ok(local)
+        local
     }
 }
 

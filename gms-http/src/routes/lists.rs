@@ -14,8 +14,9 @@ use gms_api::convert;
 use gms_api::internal::{FORMING, filter_by_tags, list_or_stale, listed_in, narrow, shrinks_by_restart};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
 use gms_core::event::{MemberRow, MemberStatus};
-use gms_core::internal::{PARTIAL, Shown};
+use gms_core::internal::{PARTIAL, SERVICE_TAG, Shown, entry_in, named_service, service_in};
 use gms_core::view::{View, ViewId, ViewMember};
+use gms_core::{Member, MemberChange, MemberId};
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;
@@ -64,8 +65,12 @@ async fn wait(app: &App, query: MembersQuery, wanted: Wanted) -> Result<MemberLi
     let changes = stream::iter(app.control.watch_members()).flatten();
     // `pending` keeps the loop from spinning once the changes have ended.
     let mut changes = changes.ready_chunks(CHANGES_MAX).chain(stream::pending()).boxed();
+    let mut pool = Pool { tags: &tags, known: BTreeMap::new() };
     loop {
-        let (view, records) = followed_view(app).await?;
+        let (view, records) = match wanted {
+            Wanted::All => followed_view(app).await?,
+            Wanted::Serving => pool_view(app, &tags).await?,
+        };
         let mut list = list_or_stale(&view, query.stale_of.as_deref()).map_err(|why| unknown(&why))?;
         if list.forming {
             return Err(unknown(FORMING));
@@ -85,21 +90,66 @@ async fn wait(app: &App, query: MembersQuery, wanted: Wanted) -> Result<MemberLi
         if query.after.as_ref() != Some(&list.version) || Instant::now() >= end {
             return Ok(list);
         }
-        let _ = timeout_at(end.min(Instant::now() + POLL_INTERVAL), changes.next()).await;
+        let next_change = async {
+            while let Some(changes) = changes.next().await {
+                let of_pool = changes.into_iter().filter(|change| pool.is_touched_by(change)).count();
+                if of_pool > 0 || matches!(wanted, Wanted::All) {
+                    break;
+                }
+            }
+        };
+        let _ = timeout_at(end.min(Instant::now() + POLL_INTERVAL), next_change).await;
     }
+}
+
+/// Tells the changes of one pool from those of the members' other services.
+struct Pool<'a> {
+    tags: &'a [(String, String)],
+    known: BTreeMap<MemberId, Arc<Member>>,
+}
+
+impl Pool<'_> {
+    /// Call it with each change, in order.
+    fn is_touched_by(&mut self, change: &MemberChange) -> bool {
+        let (MemberChange::Added(new) | MemberChange::Updated(new)) = change else { return true };
+        let old = self.known.insert(new.id, Arc::clone(new));
+        // An update with the same tags may announce a leave.
+        let Some(old) = old.filter(|old| old.tags != new.tags) else { return true };
+        let facts = |member| entry_in(member, self.tags).map(|entry| (entry.tags.clone(), entry.drains));
+        facts(&old) != facts(new)
+    }
+}
+
+/// Like [`followed_view`], but without the warnings and the members that lack the pool's service. So its cost
+/// grows with the pool.
+async fn pool_view(
+    app: &App,
+    tags: &[(String, String)],
+) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
+    let mut status = app.status().await?;
+    let me = status.me.id;
+    let has = |member: &Member, service| {
+        member.tag(SERVICE_TAG) == Some(service) || named_service(&member.tags, service).is_some()
+    };
+    // A view describes this member by its row.
+    let keeps = |member: &Member| member.id == me || service_in(tags).is_none_or(|name| has(member, name));
+    status.members.retain(|row| keeps(&row.member));
+    let local = app.state_of(status, Vec::new());
+    Ok(with_held(local.view, local.status.view, app.control.member_list().shown(), keeps))
 }
 
 /// Returns the view as followers get it, with the members that are held for them, and its records.
 pub(super) async fn followed_view(app: &App) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
     let local = app.present_state().await?;
-    Ok(with_held(local.view, local.status.view, app.control.member_list().shown()))
+    Ok(with_held(local.view, local.status.view, app.control.member_list().shown(), |_| true))
 }
 
-/// Gives `view` the members that are `shown` to followers. `records` is the core's form of that view.
+/// Gives `view` the members that are `shown` to followers, if it `keeps` them. `records` is the core's form of that view.
 fn with_held(
     mut view: gms_api::View,
     records: Option<Arc<View>>,
     shown: &Shown,
+    keeps: impl Fn(&Member) -> bool,
 ) -> (gms_api::View, Option<Arc<View>>) {
     // The status may be a step ahead of the roster, which then still has the former cluster's list. A follower
     // would take that for the new cluster with everybody back, and go on to accept its partial lists.
@@ -116,7 +166,7 @@ fn with_held(
     };
     let mut rows: BTreeMap<_, _> = view.members.drain(..).map(|it| (it.id.clone(), it)).collect();
     let row = |it: &ViewMember| rows.remove(&it.member.id.to_string()).unwrap_or_else(|| held_row(list, it));
-    view.members = list.members().iter().map(row).collect();
+    view.members = list.members().iter().filter(|it| keeps(&it.member)).map(row).collect();
     convert::mark_shown(&mut view.members, shown);
     view.partial = shown.partial.map(|id| id.to_string());
     (view, Some(Arc::clone(list)))
@@ -128,11 +178,7 @@ pub(super) fn held_row(list: &View, held: &ViewMember) -> gms_api::Member {
 }
 
 /// Describes a member by its record alone.
-pub(super) fn unmeasured(
-    list: Option<&View>,
-    member: &gms_core::Member,
-    joined_in: ViewId,
-) -> gms_api::Member {
+pub(super) fn unmeasured(list: Option<&View>, member: &Member, joined_in: ViewId) -> gms_api::Member {
     let row = MemberRow {
         member: member.clone(),
         joined_in,
@@ -155,7 +201,7 @@ pub(super) fn unknown(why: &str) -> Problem {
 #[cfg(test)]
 mod tests {
     use gms_api::testing::alone;
-    use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
+    use gms_core::member::{ClusterId, Endpoint};
     use gms_core::view::Founding;
 
     use super::*;
@@ -178,7 +224,8 @@ mod tests {
             let held = Member::new(MemberId::from_bytes([2; 16]), "m2", endpoint);
             let mut shown = Shown::default();
             shown.list = Some(Arc::new(View::founding(founding, vec![status.me.clone(), held]).unwrap()));
-            let (view, _) = with_held(convert::view("test", &status, &[]), status.view.clone(), &shown);
+            let (view, _) =
+                with_held(convert::view("test", &status, &[]), status.view.clone(), &shown, |_| true);
             Vec::from_iter(view.members.into_iter().map(|it| it.name))
         };
         assert_eq!(names(current.cluster()), ["m1", "m2"]);
