@@ -101,7 +101,7 @@ fn dispatch(cli: Cli) -> Result<exit::Code, exit::Failure> {
         Command::Roles(args) => commands::roles::command(&args, render::roles_table),
         Command::Tag(args) => commands::orders::tag(&args),
         Command::Drain(args) => commands::drain::command(&args),
-        Command::Undrain(args) => commands::orders::undrain(&args),
+        Command::Undrain(args) => commands::drain::undrain(&args),
         Command::Events(args) => commands::events::command(&args),
         Command::Leave(args) => commands::orders::leave(&args),
         Command::Suspect(args) => commands::orders::suspect(&args),

@@ -283,7 +283,9 @@ pub(crate) struct DrainWaitArgs {
 #[derive(Args, Clone, Debug)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct DrainArgs {
-    /// Only this service [default: the member, with its roles and all its services]
+    /// Only this service [default: the member]
+    ///
+    /// While the member drains, none of its services gets requests. Its drain and a service's each need their own undrain.
     #[arg(value_name = "SERVICE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) service: Option<String>,
     #[command(flatten)]

@@ -5,13 +5,14 @@
 
 use std::time::Duration;
 
-use gms_api::client::Client;
+use gms_api::client::{Blocking, Client};
 use gms_api::groups::{self, Row};
 use gms_api::{JobState, Service};
-use gms_core::clock;
+use gms_core::internal::{SERVICE_TAG, named_services};
 use gms_core::roles::label;
+use gms_core::{NamedService, clock};
 
-use crate::args::{At, DrainWaitArgs};
+use crate::args::{At, DrainArgs, DrainWaitArgs};
 use crate::exit::{Code, Failure};
 use crate::render::words;
 use crate::{output, remote};
@@ -19,33 +20,72 @@ use crate::{output, remote};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
-    if let Some(service) = &args.member.service {
-        return drain_service(args, service).map(|()| Code::Success);
-    }
-    let name = remote::writer(&args.member.at, &args.member.secret)?.ask(Client::drain)?.member;
-    if args.wait {
-        wait(&name, &args.member.at)?;
-        output::one_line(&format!(
-            "{name} has no work left, and gets no requests or new work until gms undrain or a restart"
-        ))?;
+    let DrainArgs { service, at, secret } = &args.member;
+    let member = remote::writer(at, secret)?;
+    let name = match service {
+        Some(service) => member.ask(async |client| client.drain_service(service).await)?.member,
+        None => member.ask(Client::drain)?.member,
+    };
+    // A service in the short form has no drain but its member's.
+    let is_named = |service: &&String| own_drains(&member).unwrap_or_default().is_named(service);
+    let line = if let Some(service) = service.as_ref().filter(is_named) {
+        if args.wait {
+            wait_for_service(&name, service, at)?;
+        }
+        format!(
+            "{service} on {name} drains, so it gets no requests until gms undrain {service} or a clean stop"
+        )
+    } else if args.wait {
+        wait(&name, at)?;
+        format!("{name} has no work left, and gets no requests or new work until gms undrain or a clean stop")
     } else {
-        output::one_line(&format!(
-            "{name} drains, so it gets no requests or new work until gms undrain or a restart"
-        ))?;
-    }
-    Ok(Code::Success)
+        format!("{name} drains, so it gets no requests or new work until gms undrain or a clean stop")
+    };
+    output::one_line(&line).map(|()| Code::Success)
 }
 
-fn drain_service(args: &DrainWaitArgs, service: &str) -> Result<(), Failure> {
-    let member = remote::writer(&args.member.at, &args.member.secret)?;
-    let name = member.ask(async |client| client.drain_service(service).await)?.member;
-    if args.wait {
-        wait_for_service(&name, service, &args.member.at)?;
+/// `gms undrain`: ends the drain of a member or of one service, and says which drain remains.
+pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
+    let member = remote::writer(&args.at, &args.secret)?;
+    let name = match &args.service {
+        Some(service) => member.ask(async |client| client.undrain_service(service).await)?.member,
+        None => member.ask(Client::undrain)?.member,
+    };
+    let drains = own_drains(&member).unwrap_or_default();
+    let line = match args.service.as_ref().filter(|service| drains.is_named(service)) {
+        Some(service) if drains.of_member => {
+            format!("{service} has no drain of its own any more, but {name} drains until gms undrain")
+        }
+        Some(service) => format!("{service} on {name} no longer drains"),
+        None => {
+            let left = drains.services.iter().filter(|it| it.drains());
+            let left = left.map(|it| format!("; {0} drains until gms undrain {0}", it.name()));
+            format!("{name} no longer drains{}", String::from_iter(left))
+        }
+    };
+    output::one_line(&line).map(|()| Code::Success)
+}
+
+/// A member's drain and named services, as its view has them.
+#[derive(Default)]
+struct Drains {
+    of_member: bool,
+    short_form: Option<String>,
+    services: Vec<NamedService>,
+}
+
+impl Drains {
+    fn is_named(&self, service: &str) -> bool {
+        self.short_form.as_deref() != Some(service)
     }
-    output::one_line(&format!(
-        "{service} on {name} drains, so it gets no requests until gms undrain {} or a restart",
-        gms_text::argument(service)
-    ))
+}
+
+/// The order is given, so a failure here only makes the message shorter.
+fn own_drains(member: &Blocking) -> Option<Drains> {
+    let view = member.ask(gms_api::internal::peek_view).ok()?;
+    let own = view.members.into_iter().find(|it| it.id == view.id)?;
+    let short_form = own.tags.get(SERVICE_TAG).cloned();
+    Some(Drains { of_member: own.drains, short_form, services: named_services(&Vec::from_iter(own.tags)) })
 }
 
 /// Waits until a view shows the drain of `service` on the member `name`.

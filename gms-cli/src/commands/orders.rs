@@ -1,28 +1,14 @@
-//! The commands that send a member one request: `undrain`, `tag`, `leave`, `suspect`, `check` and `remove`.
+//! The commands that send a member one request: `tag`, `leave`, `suspect`, `check` and `remove`.
 
 use std::time::Duration;
 
 use gms_api::client::Client;
 use gms_api::{TagsRequest, Verdict};
 
-use crate::args::{At, CheckArgs, DrainArgs, LeaveArgs, RemoveArgs, SuspectArgs, TagArgs, TagCommand};
+use crate::args::{At, CheckArgs, LeaveArgs, RemoveArgs, SuspectArgs, TagArgs, TagCommand};
 use crate::exit::{Code, Failure};
 use crate::render::{tags_text, words};
 use crate::{output, remote};
-
-/// `gms undrain`: lets a member own *roles* (jobs, locks and shards) again, or one service get requests.
-pub(crate) fn undrain(args: &DrainArgs) -> Result<Code, Failure> {
-    let member = remote::writer(&args.at, &args.secret)?;
-    let undrained = match &args.service {
-        Some(service) => {
-            let name = member.ask(async |client| client.undrain_service(service).await)?.member;
-            format!("{service} on {name}")
-        }
-        None => member.ask(Client::undrain)?.member,
-    };
-    output::one_line(&format!("{undrained} no longer drains"))?;
-    Ok(Code::Success)
-}
 
 /// `gms tag`: changes a member's tags.
 pub(crate) fn tag(args: &TagArgs) -> Result<Code, Failure> {

@@ -71,6 +71,8 @@ fn each_service_has_its_own_list() {
     lists_until(&dir, "web", "ab");
     says(&mut ask(&b, "drain"), 0, "b drains");
     assert_eq!(lists_until(&dir, "web", "a"), ["ab", "a", "ab", "a"]);
+    says(&mut ask(&b, "undrain web"), 0, "but b drains until gms undrain");
+    says(&mut ask(&a, "undrain"), 0, "a no longer drains; redis drains until gms undrain redis");
     says(&mut ask(&b, "drain wbe"), 1, "b has no service \"wbe\": it has ");
 }
 
@@ -132,6 +134,25 @@ fn a_crash_ends_no_drain_and_a_stop_ends_all() {
 }
 
 #[test]
+fn a_drain_waits_for_a_service_that_is_declared_later() {
+    let dir = tempfile::tempdir().unwrap();
+    let (addr, state) = (free_addr(), dir.file("state"));
+    let mut a = host(&dir, "a", &addr, &[], &["--state-dir", &state]);
+    eventually(&mut ask(&a, "drain web"), 0, "drains");
+    a.end_by(Signal::KILL);
+    let file = dir.write("a.toml", "");
+    let mut a = Member::start_at("a", &addr, &[], &["--state-dir", &state, "--config", &file]);
+    a.wait_lease();
+    dir.write("a.toml", table(&dir, "a", "web", 8080));
+    a.signal(Signal::HUP);
+    wait_states(&a, "a", "web=draining");
+    let stored = dir.path().join("state/drains.gms");
+    says(&mut ask(&a, "drain"), 0, "");
+    fs::remove_file(&stored).unwrap();
+    wait_until("the member writes its drains again", || stored.exists());
+}
+
+#[test]
 fn a_container_names_its_services_in_a_variable() {
     let mut command =
         gms(&words("run --json --name a --bind 127.0.0.1:0 --http 127.0.0.1:0 --tag service=db"));
@@ -148,7 +169,7 @@ fn a_container_names_its_services_in_a_variable() {
 #[test]
 fn the_short_form_drains_by_its_name() {
     let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,port=80"]);
-    eventually(&mut ask(&a, "drain web --wait"), 0, "web on a drains");
+    eventually(&mut ask(&a, "drain web --wait"), 0, "a has no work left");
     wait_states(&a, "a", "web=draining");
     says(&mut ask(&a, "undrain web"), 0, "");
     says(&mut ask(&a, "wait --serving web"), 0, "");

@@ -64,7 +64,9 @@ pub enum ServiceFault {
     #[error("a service's port is a number from 1 to 65535")]
     Port,
     /// Two services have one name. The tag `service` names one too.
-    #[error("two services have the same name, or one has that of the tag `service`: remove one")]
+    #[error(
+        "two services have the same name, or one has that of the tag `service`: remove one, and note that only a restart or `gms tag remove` drops a tag"
+    )]
     Twice,
     /// There are more than [`SERVICES_MAX`].
     #[error("a member has at most 24 services: leave some out")]

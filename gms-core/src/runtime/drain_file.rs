@@ -10,18 +10,24 @@
 //! service web
 //! ```
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use crate::engine::Setup;
+use crate::member::NamedService;
 use crate::member::services::{named_services, with_services};
 use crate::runtime::durable;
 
 const FILE: &str = "drains.gms";
 const HOST: &str = "host";
+const SERVICE: &str = "service ";
+/// How often the writer looks whether the file is still there, while something drains.
+const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
 /// The file's new text, and a sender that the writer drops when it is done. An empty text removes the file.
 type Write = (String, Option<oneshot::Sender<()>>);
@@ -34,6 +40,8 @@ pub(super) struct DrainFile {
     head: String,
     /// Whether an operator has drained the member. A shutdown drains it too, and must not outlast a kill.
     pub(super) is_host_drained: bool,
+    /// The drained services of the last process that this one has not declared yet.
+    undeclared: BTreeSet<String>,
     /// Whether the member was told to stop.
     pub(super) is_stopping: bool,
     text: String,
@@ -41,40 +49,53 @@ pub(super) struct DrainFile {
     writer: Option<mpsc::Sender<Write>>,
 }
 
+/// Returns the text of the file in `dir`, or an empty one.
+pub(super) fn read(dir: &Path) -> String {
+    gms_text::read_plain(&dir.join(FILE), gms_text::limits::STATE).unwrap_or_default()
+}
+
 impl DrainFile {
     /// Reads the file in `dir`, and gives `setup` its drains.
     //= docs/protocol.md#fd-46
     pub(super) fn restore(dir: Option<&Path>, setup: &mut Setup) -> Self {
-        let Some(path) = dir.and_then(|dir| std::path::absolute(dir.join(FILE)).ok()) else {
-            return Self::default();
-        };
+        let Some(dir) = dir.and_then(|dir| std::path::absolute(dir).ok()) else { return Self::default() };
         let head = format!("member {}", setup.name.as_deref().unwrap_or_default());
-        let mut text = gms_text::read_plain(&path, gms_text::limits::STATE).unwrap_or_default();
-        if text.lines().next() != Some(&head) {
-            text.clear();
-        }
-        let has_line = |wanted: &str| text.lines().any(|line| line == wanted);
-        let is_host_drained = has_line(HOST);
-        setup.drains |= is_host_drained;
+        let mut file = Self { path: Some(dir.join(FILE)), head, ..Self::default() };
+        file.adopt(read(&dir));
+        setup.drains |= file.is_host_drained;
         let mut services = named_services(&setup.tags);
-        for service in &mut services {
-            service.drains = has_line(&service_line(&service.name));
-        }
+        file.drain_declared(&mut services);
         if let Ok(tags) = with_services(&setup.tags, &services) {
             setup.tags = tags;
         }
-        if is_host_drained || services.iter().any(|it| it.drains) {
-            tracing::info!(target: "gms::drain", "this member crashed during a drain, which goes on until gms undrain");
+        file
+    }
+
+    /// Adds the drains in the `text` that the file has now, if it is this member's.
+    pub(super) fn adopt(&mut self, text: String) {
+        if text.lines().next() != Some(&self.head) {
+            return;
         }
-        Self { path: Some(path), head, is_host_drained, text, ..Self::default() }
+        tracing::info!(target: "gms::drain", "this member crashed during a drain, which goes on until gms undrain");
+        self.is_host_drained |= text.lines().any(|line| line == HOST);
+        self.undeclared.extend(text.lines().filter_map(|line| line.strip_prefix(SERVICE)).map(String::from));
+        self.text = text;
+    }
+
+    /// Drains those of the `services` whose drain the last process has left.
+    pub(super) fn drain_declared(&mut self, services: &mut [NamedService]) {
+        for service in services {
+            service.drains |= self.undeclared.remove(&service.name);
+        }
     }
 
     /// Stores the drains of `setup` if they have changed. Drops `done` after this write and all earlier ones.
     pub(super) fn store(&mut self, setup: &Setup, done: Option<oneshot::Sender<()>>) {
         let Some(path) = &self.path else { return };
         self.is_host_drained &= setup.drains;
-        let drained = named_services(&setup.tags).into_iter().filter(|it| it.drains);
-        let mut lines = Vec::from_iter(drained.map(|it| service_line(&it.name)));
+        let drained = named_services(&setup.tags).into_iter().filter(|it| it.drains).map(|it| it.name);
+        let names = drained.chain(self.undeclared.iter().cloned());
+        let mut lines = Vec::from_iter(names.map(|name| format!("{SERVICE}{name}")));
         lines.extend(self.is_host_drained.then(|| HOST.to_owned()));
         let is_empty = lines.is_empty() || self.is_stopping;
         let text = if is_empty { String::new() } else { format!("{}\n{}\n", self.head, lines.join("\n")) };
@@ -92,19 +113,27 @@ impl DrainFile {
     }
 }
 
-fn service_line(name: &str) -> String {
-    format!("service {name}")
-}
-
 /// Starts the thread that writes, so that a disk that hangs delays no heartbeat.
 fn start_writer(path: PathBuf) -> io::Result<mpsc::Sender<Write>> {
-    let (writer, writes) = mpsc::channel::<Write>();
-    std::thread::Builder::new().name("gms-drains".into()).spawn(move || {
-        for (text, _done) in writes {
-            write(&path, &text).unwrap_or_else(|error| warn(&path, &error));
-        }
-    })?;
+    let (writer, writes) = mpsc::channel();
+    std::thread::Builder::new().name("gms-drains".into()).spawn(move || run_writer(&path, &writes))?;
     Ok(writer)
+}
+
+fn run_writer(path: &Path, writes: &mpsc::Receiver<Write>) {
+    let mut wanted = String::new();
+    loop {
+        match writes.recv_timeout(if wanted.is_empty() { Duration::MAX } else { LOOK_AGAIN }) {
+            Ok((text, _done)) => {
+                write(path, &text).unwrap_or_else(|error| warn(path, &error));
+                wanted = text;
+            }
+            // The disk was full, or another directory has taken the place of ours.
+            Err(RecvTimeoutError::Timeout) if !path.exists() => drop(write(path, &wanted)),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
 }
 
 fn write(path: &Path, text: &str) -> io::Result<()> {

@@ -67,6 +67,8 @@ pub(super) enum Request {
         reply: Reply<Result<Tags, CommandError>>,
     },
     Services(ServiceCall, Reply<Result<(), CommandError>>),
+    /// The stored drains in a state directory that has replaced the old one.
+    AdoptDrains(String),
     ChangeSeeds {
         change: SeedChange,
         confirmed: Vec<SeedName>,

@@ -55,7 +55,7 @@ pub(super) async fn drain_service(
     }
     if me.tag(SERVICE_TAG) == Some(&name) {
         return Err(Problem::conflict(format!(
-            "{name} is only a tag of {}, and has no drain of its own: drain the whole member, or make it a named service",
+            "{name} is only a tag of {}, and has no drain of its own: run gms drain or gms undrain without a name, or make it a named service",
             me.name
         )));
     }

@@ -96,6 +96,7 @@ impl Driver {
             Request::ReplaceTags(tags, reply) => reply.send(self.replace_tags(now, tags)),
             Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
             Request::Services(call, reply) => reply.send(self.handle_service_call(now, call)),
+            Request::AdoptDrains(text) => self.adopt_drains(now, text),
             Request::ChangeSeeds { change, confirmed, reply } => {
                 reply.send(self.engine.change_seeds(now, change, confirmed));
             }

@@ -6,7 +6,7 @@
 use tokio::sync::oneshot;
 
 use crate::event::State;
-use crate::io::{Command, CommandError};
+use crate::io::{Command, CommandError, Input};
 use crate::member::services::{CheckResult, named_services, service_in, with_services};
 use crate::member::{NamedService, ServiceFault};
 use crate::runtime::request::{ServiceCall, Tags};
@@ -24,6 +24,9 @@ impl Driver {
         match call {
             ServiceCall::Declare(mut new) => {
                 new.iter_mut().for_each(|service| inherit(service, &services));
+                // A refusal must not use up the drains that the last process has left.
+                with_services(&self.engine.setup().tags, &new).map_err(refusal)?;
+                self.drain_file.drain_declared(&mut new);
                 self.publish_services(now, &new)?;
                 self.store_drains(None);
             }
@@ -63,6 +66,17 @@ impl Driver {
     /// Returns `tags` with this member's services, whatever they say about those.
     pub(super) fn keeping_services(&self, tags: &Tags) -> Result<Tags, CommandError> {
         with_services(tags, &named_services(&self.engine.setup().tags)).map_err(refusal)
+    }
+
+    /// Takes over the drains in a state directory that has replaced ours.
+    pub(super) fn adopt_drains(&mut self, now: Timestamp, text: String) {
+        self.drain_file.adopt(text);
+        if self.drain_file.is_host_drained {
+            self.engine.handle(now, Input::Command(Command::Drain(true)));
+        }
+        let services = named_services(&self.engine.setup().tags);
+        // Only a member that leaves refuses its own services.
+        let _ = self.handle_service_call(now, ServiceCall::Declare(services));
     }
 
     pub(super) fn store_drains(&mut self, done: Option<oneshot::Sender<()>>) {

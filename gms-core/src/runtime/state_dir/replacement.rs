@@ -18,6 +18,7 @@ use crate::clock;
 use crate::engine::Stored;
 use crate::io::Update;
 use crate::model::token::Token;
+use crate::runtime::drain_file;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::SeedName;
 use crate::snapshot::Memo;
@@ -128,6 +129,7 @@ impl Watch {
             Stored { seeds: dir.stored.clone(), snapshot: dir.snapshot.clone(), seat: dir.seat.clone() };
         let voters = dir.last_addresses.other_voters();
         driver.send(Request::StartAgain(Box::new((stored, voters))));
+        driver.send(Request::AdoptDrains(drain_file::read(dir.path())));
         Place::Unusable
     }
 

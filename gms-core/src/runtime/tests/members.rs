@@ -437,7 +437,7 @@ async fn an_embedded_member_reports_each_named_service() {
     let gms = start(&MemoryNetwork::new(), 0, builder).await.gms;
     let ports = async |service: &str, wanted: &[u16]| {
         let mut lists = gms.watch_serving(&[("service", service)]);
-        let port = |member: &Arc<crate::Member>| member.service_addr().unwrap().port();
+        let port = |member: &Arc<Member>| member.service_addr().unwrap().port();
         while !timeout(LONG, lists.next())
             .await
             .unwrap()
