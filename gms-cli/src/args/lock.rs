@@ -47,13 +47,10 @@ pub(crate) struct LockArgs {
     #[arg(long, env = "GMS_VERBOSE", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) verbose: bool,
     /// How long the program may take to end after SIGTERM
+    ///
+    /// Processes that it leaves behind get the same time to finish.
     #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = values::duration, hide_short_help = true)]
     pub(crate) stop_timeout: Duration,
-    /// Hold the lock for the processes that the program leaves in the background [default: true]
-    ///
-    /// With false, gms kills them after --stop-timeout.
-    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
-    pub(crate) wait_for_background: Option<bool>,
     /// Run this command with $SHELL -c, in place of PROGRAM
     #[arg(short, long, value_name = "COMMAND", conflicts_with = "program")]
     command: Option<OsString>,

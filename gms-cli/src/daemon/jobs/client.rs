@@ -73,7 +73,8 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let names_holder = args.verbose || std::io::stderr().is_terminal();
     job.spec.kind = JobKind::Lock(LockSpec { is_try, wait, connect_timeout: at.timeout });
     job.kind = Kind::Lock(names_holder.then(|| member.clone().into()));
-    job.wait_for_background(args.wait_for_background);
+    // A helper such as ssh-agent would otherwise hold up all waiters for ever.
+    job.program.linger = args.stop_timeout;
     let log = Targets::new().with_default(LevelFilter::WARN);
     execute(job, (&log, LogFormat::Text), async |job| {
         let standby = Standby::ready(&job.program).await.map_err(|error| Failure {

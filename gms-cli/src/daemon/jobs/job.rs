@@ -166,7 +166,7 @@ impl Job {
     }
 
     /// Lets a run last until its work in the background ends, unless `waits` says no.
-    pub(super) fn wait_for_background(&mut self, waits: Option<bool>) {
+    fn wait_for_background(&mut self, waits: Option<bool>) {
         // Even then it gets some time, because scripts often end before their `tee` or `sendmail`.
         self.program.linger = if waits == Some(false) { self.program.stop_timeout } else { FOR_EVER };
     }

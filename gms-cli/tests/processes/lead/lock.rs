@@ -21,7 +21,7 @@ fn streams_and_exit_codes_pass_through() {
     host.expect("gms lock x gms lock y echo nested", 0, "nested");
     host.expect("nohup gms lock x sh -c 'kill -HUP $$; echo alive'", 0, "alive");
     host.expect("gms lock x sh -c '(sleep 0.2; echo late) &'; echo released", 0, "late\nreleased");
-    host.expect("gms lock x --wait-for-background=false --stop-timeout 50ms sh -c 'sleep 1000 &'", 0, "");
+    host.expect("gms lock x --stop-timeout 50ms sh -c 'sleep 1000 &'", 0, "");
 }
 
 #[test]
@@ -129,13 +129,6 @@ fn holders_on_two_members_never_overlap() {
     let said = host.expect(&script, 0, "");
     let tokens: Vec<u64> = said.lines().map(|line| line.parse().expect(&said)).collect();
     assert!(tokens.len() == 8 && tokens.is_sorted_by(|a, b| a < b), "{said}");
-}
-
-#[test]
-fn a_lock_is_held_for_background_work() {
-    let host = Host::start();
-    let work = "sleep 1; gms lock -n x true || echo still held";
-    host.once(&format!("gms lock x --stop-timeout 10ms sh -c '({work}) &'"), 0, "still held");
 }
 
 #[test]
