@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use regex::Regex;
 
+use super::services::ServiceList;
 use crate::exit::Failure;
 use crate::shell::is_among;
 
@@ -22,8 +23,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) fn refuse_check(matches: &ArgMatches) -> Result<(), Failure> {
     let Some((_, matches)) = matches.subcommand() else { return Ok(()) };
-    for key in matches.ids().map(clap::Id::as_str).filter(|key| key.ends_with("health_cmd")) {
-        let Some(check) = matches.get_one::<String>(key) else { continue };
+    let keys = matches.ids().map(clap::Id::as_str).filter(|key| key.ends_with("health_cmd"));
+    let mut checks = Vec::from_iter(keys.filter_map(|key| matches.get_one::<String>(key)));
+    if let Ok(Some(lists)) = matches.try_get_many::<ServiceList>("service_lists") {
+        checks.extend(lists.flat_map(|list| &list.0).filter_map(|it| it.health.health_cmd.as_ref()));
+    }
+    for check in checks {
         if let Some(wrapper) = pattern(check).and_then(|pattern| lasting_wrapper(&pattern)) {
             return Err(Failure::usage(format!(
                 "the health check finds its pattern in the command line of {wrapper}, which has started gms: \

@@ -135,6 +135,8 @@ fn a_check_that_finds_the_shell_of_gms_is_refused() {
         2,
         "in the command line of sh",
     );
+    let service = r#"--service 'web.health_cmd = "pgrep -f shop.py"'"#;
+    host.expect(&format!("{run} {service}; exit $?"), 2, "in the command line of sh");
     host.write_script("start", &format!("#!/bin/sh\n{run} --health-cmd 'pgrep -f shop.py'; exit $?"));
     host.expect("true shop.py; ./start; exit $?", 2, "in the command line of sh");
     // This shell ends soon. Without --join, gms lead ends too, but only after it has accepted the check.
