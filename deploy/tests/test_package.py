@@ -117,6 +117,15 @@ class Defaults(OneHost):
         self.write("/etc/systemd/system/gms-cron.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false")
         self.assertIn("a unit did not restart", host.sh(f"{UPGRADE} 2>&1"))
 
+    def test_an_upgrade_restarts_nothing_that_would_stay_down(self) -> None:
+        host = self.install()
+        host.sh("systemctl start gms; cp /etc/gms/gms.toml good.toml; echo 'voters = 4' >>/etc/gms/gms.toml")
+        before = host.show("gms", "MainPID")
+        self.assertIn("still run the old release", host.sh(f"{UPGRADE} 2>&1"))
+        self.assertEqual(host.show("gms", "MainPID"), before)
+        host.sh("cp good.toml /etc/gms/gms.toml; dpkg-reconfigure gms")
+        self.until(lambda: host.show("gms", "MainPID") not in (before, "0"))
+
     def test_an_upgrade_closes_open_access_and_keeps_units(self) -> None:
         self.offer_release()
         # A host that was first installed with 0.1.3 has no such line.
