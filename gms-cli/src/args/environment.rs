@@ -57,13 +57,25 @@ pub(super) fn misspelt(root: &Command, args: &[OsString]) -> Option<String> {
     let chosen = root.find_subcommand(args.get(1)?)?;
     // `gms config` looks at the settings of the other commands.
     let used = variables(if chosen.get_name() == "config" { root } else { chosen });
-    let names = std::env::vars_os()
-        .filter(|(_, value)| !value.is_empty())
-        .filter_map(|(name, _)| name.into_string().ok());
-    names
-        .filter(|name| name.starts_with("GMS_"))
-        .find(|name| meant(root, name).is_some_and(|meant| used.contains(&meant)))
-        .and_then(|name| near_miss(root, &name))
+    std::env::vars_os().find_map(|(name, value)| {
+        let name = name.to_str().filter(|name| name.starts_with("GMS_") && !value.is_empty())?;
+        meant(root, name).filter(|meant| used.contains(meant))?;
+        misspelling(root, name, &value.to_string_lossy())
+    })
+}
+
+/// Like [`near_miss`], if the value suits that setting too. A script's `GMS_BIN=/usr/bin/gms` is no `GMS_BIND`.
+pub(super) fn misspelling(command: &Command, name: &str, value: &str) -> Option<String> {
+    let meant = meant(command, name)?;
+    let arg = setting(command, meant)?;
+    // To lose a schedule is worse than to refuse a stranger.
+    let is_meant = meant == "GMS_SCHEDULE" || super::settings::check(arg, &[value.into()]).is_ok();
+    near_miss(command, name).filter(|_| is_meant)
+}
+
+fn setting<'a>(command: &'a Command, variable: &str) -> Option<&'a clap::Arg> {
+    let own = command.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == variable));
+    own.or_else(|| command.get_subcommands().find_map(|sub| setting(sub, variable)))
 }
 
 /// Says which setting a variable that is none looks like.

@@ -117,7 +117,7 @@ impl Settings {
             let at = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
             let is_named = |arg: &&Arg| arg.get_env().is_some_and(|it| *it == *name);
             let Some(arg) = known(&all).find(is_named) else {
-                if let Some(wrong) = super::environment::near_miss(&all, &name) {
+                if let Some(wrong) = super::environment::misspelling(&all, &name, &value) {
                     return Err(Failure::usage(at(&wrong)));
                 }
                 continue;

@@ -145,7 +145,7 @@ fn a_misspelt_variable_is_refused() {
     let folder = Folder::new();
     for line in ["lead x --at unix:absent -- true", "config check"] {
         says(folder.command(line).env("GMS_SCHEDUEL", "1"), 2, "did you mean GMS_SCHEDULE?");
-        says(folder.command(line).env("GMS_TIMEZONE", "1"), 2, "did you mean GMS_TIME_ZONE?");
+        says(folder.command(line).env("GMS_TIMEZONE", "UTC"), 2, "did you mean GMS_TIME_ZONE?");
     }
     // This command has no schedule.
     says(folder.command("keygen").env("GMS_SCHEDUEL", "1"), 0, "");
@@ -154,6 +154,7 @@ fn a_misspelt_variable_is_refused() {
     let given_to_programs =
         words("GMS_ROLE GMS_TOKEN GMS_MEMBER_TIMEOUT_MS GMS_ATTEMPT GMS_SCHEDULED_AT GMS_EVENT GMS_CHECK");
     assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_PORT", "GMS_VERIFIERS"]), "");
+    says(folder.command("config init").env("GMS_BIN", "/usr/bin/gms"), 0, "");
 }
 
 #[test]
