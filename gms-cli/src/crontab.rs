@@ -37,7 +37,7 @@ pub(crate) struct Format {
     /// Whether a user comes before each command.
     pub(crate) has_users: bool,
     /// The time zone without `CRON_TZ`, or why there is none.
-    pub(crate) zone: Result<TimeZone, String>,
+    pub(crate) zone: Result<TimeZone, UnusableZone>,
     pub(crate) options: JobOptions,
     /// The file's name, if a folder has it. Derived names then begin with it.
     pub(crate) name_in_folder: Option<String>,
@@ -83,6 +83,14 @@ impl Entry {
     pub(crate) fn variable(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(String::as_str)
     }
+}
+
+/// A host's zone that has no name by which other hosts could know it.
+#[derive(Clone, Debug)]
+pub(crate) struct UnusableZone {
+    pub(crate) rules: TimeZone,
+    /// What is wrong with a line that needs the zone.
+    pub(crate) mistake: String,
 }
 
 /// A mistake in a line, or a doubt about it.
@@ -142,7 +150,7 @@ impl Crontab {
 
 struct Reader<'a> {
     format: &'a Format,
-    zone: Result<TimeZone, String>,
+    zone: Result<TimeZone, UnusableZone>,
     variables: Arc<BTreeMap<String, String>>,
     variable_bytes: usize,
     /// Variables whose last assignment was wrong. No job runs without them: think of `rm -r $CACHE/*`.
@@ -286,8 +294,9 @@ impl Reader<'_> {
         };
         let parts = parts?;
         let zone = match self.zone.clone() {
-            Err(_) if !expression.needs_zone() => TimeZone::UTC,
-            zone => zone?,
+            Ok(zone) => zone,
+            Err(unusable) if expression.needs_zone(Some(&unusable.rules)) => return Err(unusable.mistake),
+            Err(_) => TimeZone::UTC,
         };
         let doubts = [
             schedule::step_doubt(&when),

@@ -43,12 +43,17 @@ impl Expression {
         })
     }
 
-    /// Whether it names hours or days, but not their zone.
-    pub(crate) fn needs_zone(&self) -> bool {
-        match self {
-            Self::Cron(cron, None) => cron.to_string().split_whitespace().skip(1).any(|field| field != "*"),
-            Self::Cron(_, Some(_)) | Self::Every(_) => false,
-        }
+    /// Whether it names no zone, and has other times in UTC than in the `meant` one, which may be unknown.
+    pub(crate) fn needs_zone(&self, meant: Option<&TimeZone>) -> bool {
+        let Self::Cron(cron, None) = self else { return false };
+        let text = cron.to_string();
+        let mut fields = text.split_whitespace();
+        // The offset of each zone is a multiple of 15 minutes.
+        let fits_any_offset = matches!(fields.next(), Some("*" | "*/1" | "*/3" | "*/5" | "*/15"));
+        let has_whole_hours =
+            meant.is_some_and(|zone| zone.to_offset(Timestamp::now()).seconds() % 3600 == 0);
+        let has_same_minutes = fits_any_offset || has_whole_hours;
+        !has_same_minutes || fields.any(|field| field != "*")
     }
 
     fn without_zone(text: &str) -> Result<Self, String> {

@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 
 use super::settings::Settings;
 use super::{environment, short_names};
-use crate::schedule::Expression;
+use crate::schedule::{Expression, time_zone};
 
 /// The values of `TZ` that ask for UTC, or for no zone in particular.
 const NO_OTHER_ZONE: [&str; 7] = ["", "UTC", "UTC0", "Etc/UTC", "GMT", "Etc/GMT", "/etc/localtime"];
@@ -48,12 +48,10 @@ pub(crate) fn refuse_ignored_zone(
     schedule: &Expression,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(), String> {
-    if !schedule.needs_zone() {
-        return Ok(());
-    }
     for name in ["CRON_TZ", "TZ"] {
         let zone = variable(name).unwrap_or_default();
-        if !NO_OTHER_ZONE.contains(&zone.trim_start_matches(':')) {
+        let plain = zone.trim_start_matches(':');
+        if !NO_OTHER_ZONE.contains(&plain) && schedule.needs_zone(time_zone(plain).ok().as_ref()) {
             return Err(format!(
                 "{name}={} does not move the schedule: set --time-zone (GMS_TIME_ZONE) to that zone, or to UTC",
                 gms_text::excerpt(&zone)

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use jiff::tz::TimeZone;
 
+use crate::crontab::UnusableZone;
 use crate::schedule;
 
 pub(super) const LOCALTIME: &str = "/etc/localtime";
@@ -18,17 +19,21 @@ pub(super) fn forget() {
     jiff::tz::reset_system_time_zone_cache();
 }
 
-pub(super) fn of_host() -> Result<TimeZone, String> {
+pub(super) fn of_host() -> Result<TimeZone, UnusableZone> {
     let Some(zone) = system() else { return Ok(TimeZone::UTC) };
     let uses_file = std::env::var_os("TZ").is_none_or(|name| name.to_string_lossy().ends_with(LOCALTIME));
+    let unusable = |mistake: String| UnusableZone { rules: zone.clone(), mistake };
     match zone.iana_name() {
         // cron obeys the rules, so the name would give other times.
-        Some(name) if uses_file && has_other_rules(Path::new(LOCALTIME), &zone) => Err(format!(
-            "{LOCALTIME} has the rules of another zone than {name}: set CRON_TZ above this line, or --time-zone"
-        )),
-        Some(name) => schedule::time_zone(name),
+        Some(name) if uses_file && let Some(rules) = other_rules(Path::new(LOCALTIME), &zone) => {
+            let mistake = format!(
+                "{LOCALTIME} has the rules of another zone than {name}: set CRON_TZ above this line, or --time-zone"
+            );
+            Err(UnusableZone { rules, mistake })
+        }
+        Some(name) => schedule::time_zone(name).map_err(unusable),
         None if agree(&zone, &TimeZone::UTC) => Ok(TimeZone::UTC),
-        None => Err("this host's time zone has no name: set CRON_TZ above this line".into()),
+        None => Err(unusable("this host's time zone has no name: set CRON_TZ above this line".into())),
     }
 }
 
@@ -73,8 +78,8 @@ fn zone_in(file: &Path) -> Option<TimeZone> {
 }
 
 /// A mount follows the link, so a container has its host's rules under the name UTC.
-fn has_other_rules(file: &Path, named: &TimeZone) -> bool {
-    zone_in(file).is_some_and(|rules| !agree(&rules, named))
+fn other_rules(file: &Path, named: &TimeZone) -> Option<TimeZone> {
+    zone_in(file).filter(|rules| !agree(&rules, named))
 }
 
 fn is_broken(file: &Path) -> bool {
@@ -98,7 +103,7 @@ mod tests {
         let zones = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zoneinfo");
         let files = ["Europe/London", "Europe", "Etc/GMT", "missing"].map(|file| zones.join(file));
         assert_eq!(
-            files.each_ref().map(|file| has_other_rules(file, &TimeZone::UTC)),
+            files.each_ref().map(|file| other_rules(file, &TimeZone::UTC).is_some()),
             [true, false, false, false]
         );
         assert_eq!(files.each_ref().map(|file| is_broken(file)), [false, true, false, false]);

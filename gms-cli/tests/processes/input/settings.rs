@@ -46,6 +46,7 @@ fn a_schedule_that_would_run_at_other_times_is_refused() {
         ("0 * * * mon", "CRON_TZ", "", "set --time-zone"),
         ("@daily", "TZ", "UTC", accepted),
         ("*/5 * * * *", "TZ", "", accepted),
+        ("@hourly", "TZ", "", accepted),
         ("@every 1d", "TZ", "", accepted),
         ("CRON_TZ=Europe/Berlin @daily", "TZ", "UTC", accepted),
     ] {
@@ -64,6 +65,9 @@ fn a_schedule_that_would_run_at_other_times_is_refused() {
         check(&mut folder.command("config check job.conf"));
     }
     folder.says("lead x --time-zone UTC -- true", 2, "--time-zone has no effect");
+    // India's hours begin at half past.
+    folder.write("gms.toml", "");
+    says(folder.command("lead x --schedule @hourly -- true").env("TZ", "Asia/Kolkata"), 2, "set --time-zone");
 }
 
 #[test]
