@@ -144,16 +144,14 @@ impl Gms {
     /// fails if the cluster has not decided within the member timeout, though it may still do so.
     pub async fn move_role(&self, role: impl Into<String>, to: MemberId) -> Result<(), MoveError> {
         let (role, (_, requests), mut views) = (role.into(), self.parts(), self.watch_view());
-        let before = self.view();
         requests.request(|reply| Request::MoveRole { role: role.clone(), to, reply }).await??;
-        let before = before.ok_or(MoveRefusal::Unconfirmed)?;
-        let turn = |view: &View| view.role(&role).map(|it| view.turn_token(it));
+        let timeout = self.view().ok_or(MoveRefusal::Unconfirmed)?.timing().member_timeout;
         // The handover may be over before this task sees a view with it.
         let is_taken =
-            |view: &View| turn(view) != turn(&before) || view.role(&role).is_some_and(|it| it.to == Some(to));
+            |view: &View| view.role(&role).is_some_and(|it| it.to == Some(to) || it.member() == Some(to));
         tokio::select! {
             Ok(_) = views.wait_for(|view| view.as_deref().is_some_and(is_taken)) => Ok(()),
-            () = alarm::sleep(before.timing().member_timeout) => Err(MoveRefusal::Unconfirmed.into()),
+            () = alarm::sleep(timeout) => Err(MoveRefusal::Unconfirmed.into()),
         }
     }
 
