@@ -11,7 +11,7 @@ mod hosts;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use hosts::{HOSTS_MAX, Hold, HostSet, Hosts, Listing};
+pub(crate) use hosts::{Generation, HOSTS_MAX, Hold, HostSet, Hosts, Listing};
 
 /// The prefix of the name of a role that stands for a whole crontab.
 pub const CRONTAB_PREFIX: &str = "crontab:";

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::token::Token;
 
-use super::crontab::{Hold, Hosts, Listing, Origin};
+use super::crontab::{Generation, Hold, Hosts, Listing, Origin};
 
 pub(crate) use orders::OrderStamps;
 
@@ -55,6 +55,9 @@ pub struct RoleMark {
     /// For a job of a crontab: which hosts have it, and whether it is held back or hidden.
     #[serde(skip)]
     pub(crate) listing: Option<Listing>,
+    /// For a job of a crontab: which other jobs came only after it had gone.
+    #[serde(skip)]
+    pub(crate) generation: Option<Generation>,
     /// What a snapshot of 0.1.4 has instead: the file and version that last had the job's line.
     #[serde(skip)]
     pub(crate) origin: Option<Origin>,

@@ -14,6 +14,7 @@
 //! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
 mod edits;
+mod generations;
 
 use std::collections::BTreeSet;
 
@@ -95,6 +96,7 @@ pub(super) fn follow(
     if let Some(now_ms) = facts.cluster_time_ms() {
         next.observe_hosts(now_ms);
         next.follow_jobs(now_ms);
+        next.follow_generations();
     }
     next.write_hosts();
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()

@@ -54,6 +54,8 @@ const HAD_STANDBY: u8 = 20;
 const OTHERS_FINISHED: u8 = 21;
 /// An older proposer leaves it alone when it applies an order. That only lets a late order pass, as it does itself.
 const ORDER_STAMPS: u8 = 22;
+/// An older proposer leaves it out of new jobs, so that none of them counts as an edit.
+const GENERATION: u8 = 23;
 
 // Snapshots of 0.1.4 record crontabs in these three.
 const ORIGIN: u8 = 30;
@@ -225,6 +227,7 @@ pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
         hosts,
         is_spreading,
         orders,
+        generation,
     } = mark.clone();
     let bytes = &mut Vec::new();
     let plain_progress = progress.map(|it| split_progress(bytes, it));
@@ -244,6 +247,7 @@ pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
     // Last, where 0.1.11 copies it to. Otherwise each change of proposer would rewrite the row.
     let has_stamps = orders != OrderStamps::default();
     write_field(bytes, ORDER_STAMPS, has_stamps.then_some((orders.newest, orders.dropped)));
+    write_field(bytes, GENERATION, generation);
     bytes.extend(unknown);
     // The base encoding lacks that cause.
     let cause = if was_spread { Some(Cause::Released) } else { cause };
@@ -270,6 +274,7 @@ fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
                 let (newest, dropped) = value_of(field).unwrap_or_default();
                 mark.orders = OrderStamps { newest, dropped };
             }
+            (GENERATION, _) => mark.generation = value_of(field),
             (RAN_ON, _) => mark.ran_on = value_of(field),
             (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
                 read_progress_field(progress, tag, field);

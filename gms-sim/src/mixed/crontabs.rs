@@ -250,7 +250,9 @@ impl Day<'_> {
 
     fn add_unnamed_line(&mut self) {
         if self.one_in(3) {
-            let every = Some(self.t * self.site.rng.u32(1..=4));
+            // An unedited line with the same times must go on as before.
+            let own = Some(self.t * self.site.rng.u32(1..=4));
+            let every = if self.one_in(2) { self.lines[0].every.or(own) } else { own };
             let line = JobLine { every, ..self.line(UNNAMED.start) };
             for host in 0..self.units.len() {
                 self.site.push(Duration::ZERO, Fault::Job(JobLine { host, ..line }));

@@ -226,6 +226,32 @@ fn each_time_runs_once_during_an_edit() {
 }
 
 #[test]
+//= docs/protocol.md#sc-19
+fn an_edit_holds_up_no_other_line_with_the_same_times() {
+    // The old line's run hangs from about 6 s to 26 s. Job 0 is unchanged, and job 1 comes with the edit.
+    let deleted = "{ at = '12s', do = 'remove-job', hosts = '0-2', job = 240 }";
+    let edited = "{ at = '12s', do = 'remove-job', host = 0, job = 240 },
+        { at = '12s', do = 'job', host = 0, job = 241, every = '1s' },
+        { at = '12s', do = 'job', host = 0, job = 1, every = '1s' }";
+    for (edit, jobs) in [(deleted, 0..1), (edited, 0..2)] {
+        let faults = format!(
+            "{{ at = '0s', do = 'name-host', hosts = '0-2' }},
+            {{ at = '0s', do = 'job', hosts = '0-2', every = '1s' }}, {edit}"
+        );
+        let mut day = crontab(0, "job = 240, every = '1s', hangs = 1", &faults);
+        day.faults.sort_by_key(|step| !matches!(step.fault, Fault::NameHost { .. }));
+        let world = run(Scenario { run_for: seconds(18), ..day }).world;
+        let progress = |job: &str| world.view(0).job_state(job).and_then(|mark| mark.progress);
+        assert!(progress("job-0000f0").unwrap().running.is_some());
+        assert_eq!(progress("job-0000f1").and_then(|it| it.last_result()), None);
+        for job in jobs {
+            let it = progress(&format!("job-{job}")).unwrap();
+            assert!(it.finished >= [10, 4][job] && it.missed == 0, "job {job}: {it:?}");
+        }
+    }
+}
+
+#[test]
 //= docs/protocol.md#sc-14
 #[ignore = "slow, so .ci/run runs it"]
 fn times_are_missed_while_a_run_hangs() {

@@ -43,7 +43,8 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     host.wait_for("words", "one");
     wait_until("both have read it", || host.read("log").matches("of the crontab is in force").count() >= 2);
 
-    let second = format!("{}\n@every 1s touch new", kept("two"));
+    // With the same times, the new line would count as an edit of the old one, and wait for its run.
+    let second = format!("{}\n@every 2s touch new", kept("two"));
     host.crontab("b", &second);
     host.wait_output("status", |it| {
         it.contains("all differs: b changed it ") && it.contains("the older one")

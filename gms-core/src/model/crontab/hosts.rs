@@ -56,6 +56,15 @@ pub(crate) struct Listing {
     pub(crate) hidden_ms: Option<u64>,
 }
 
+/// Tells whether two jobs have ever been in one copy of their crontab.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Generation {
+    /// When the job came, this was above the `newest_sibling` of every job that its copy lacked.
+    pub(crate) own: u32,
+    /// The largest generation in any copy that has had the job.
+    pub(crate) newest_sibling: u32,
+}
+
 /// Whether a job is held back. A hold pauses the job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Hold {

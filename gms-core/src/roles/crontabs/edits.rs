@@ -2,23 +2,24 @@
 //!
 //! Such a line is named after its command, so an edit makes a second job. The first goes on until half of
 //! the hosts have removed it. The proposer takes two jobs for *versions* of one line if a host has swapped
-//! them within a file, they have the same times, and no host has both. It then grants each *slot* (scheduled
-//! time) to only one of them, and the other moves past it.
+//! them within a file, they have the same times, and no host has ever had both. It then grants each *slot*
+//! (scheduled time) to only one of them, and the other moves past it.
+//!
+//! One edit may swap several lines with the same times. Their programs then say which belong together. If that
+//! leaves a line over, it may be new, so the proposer links none of them.
 //!
 //! Neither version is paused, because each must take over when the hosts of the other fail.
 //!
 //! The hard case is the edit's first moment. A host requests its jobs one by one, so the new job may have an
 //! owner before the view shows that the old one is gone there. So its first run waits for that answer.
 
-use crate::model::crontab::Listing;
+use crate::model::crontab::{Generation, Hold, Listing};
 use crate::model::job::{Action, Progress};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::decoded::StoredJob;
 use crate::view::table::Owner;
 use crate::view::{Having, View, ViewId};
-
-use super::offers;
 
 /// How a job gives way to another version of its line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,6 +47,7 @@ struct Line<'a> {
     role: &'a str,
     schedule: &'a str,
     listing: Listing,
+    generation: Generation,
     progress: &'a Progress,
     /// The view that last changed its state.
     since: ViewId,
@@ -58,6 +60,7 @@ impl<'a> Line<'a> {
             role: &job.role,
             schedule: mark.schedule.as_deref()?,
             listing: mark.listing?,
+            generation: mark.generation?,
             progress: mark.progress.as_ref()?,
             since: job.since,
         })
@@ -67,19 +70,24 @@ impl<'a> Line<'a> {
         view.remembered_jobs().filter_map(Self::new)
     }
 
-    /// Whether an edit of a command, or of a name, could turn one into the other.
-    fn resembles(&self, other: &Self) -> bool {
-        let (one, another) = (self.listing.origin, other.listing.origin);
-        (one.crontab, one.file) == (another.crontab, another.file)
-            && self.role != other.role
-            && self.schedule == other.schedule
-            && (is_derived(self.role) || is_derived(other.role))
+    /// Whether an edit of a command, or of a name, could have turned the `old` line into this one.
+    fn may_follow(&self, old: &Self) -> bool {
+        let (one, another) = (self.listing.origin, old.listing.origin);
+        self.generation.own > old.generation.newest_sibling
+            && (one.crontab, one.file) == (another.crontab, another.file)
+            && self.schedule == old.schedule
+            && (derived_stem(self.role).is_some() || derived_stem(old.role).is_some())
     }
 
-    fn is_version_of(&self, other: &Self) -> bool {
+    fn is_swapped_with(&self, other: &Self) -> bool {
         let (one, another) = (self.listing, other.listing);
         let is_swapped = (one.have & another.removed) | (another.have & one.removed) != 0;
-        is_swapped && one.have & another.have == 0 && self.resembles(other)
+        is_swapped && one.have & another.have == 0 && (self.may_follow(other) || other.may_follow(self))
+    }
+
+    /// The name without a checksum: the program, or what the user calls the job.
+    fn stem(&self) -> &'a str {
+        derived_stem(self.role).unwrap_or(self.role)
     }
 }
 
@@ -104,12 +112,7 @@ impl<'a> Edits<'a> {
             return None;
         };
         let line = Line::new(self.view.remembered_job(role)?)?;
-        let is_version = |other: &Line<'_>| other.is_version_of(&line);
-        let versions: Vec<_> = if line.listing.removed == 0 {
-            self.removed.iter().copied().filter(is_version).collect()
-        } else {
-            Line::all(self.view).filter(is_version).collect()
-        };
+        let versions = self.versions(&line, slot_ms);
         let is_retry = slot_ms <= line.progress.through_ms();
         if !is_retry && versions.iter().any(|other| self.has_taken(other, slot_ms)) {
             return Some(Yield::Slot { next_ms });
@@ -120,6 +123,34 @@ impl<'a> Edits<'a> {
             return Some(Yield::Wait);
         }
         versions.iter().any(|other| other.since > line.since).then_some(Yield::Plan)
+    }
+
+    /// Returns the other versions of a line that matter for this slot.
+    fn versions(&self, line: &Line<'a>, slot_ms: u64) -> Vec<Line<'a>> {
+        let swapped = self.swapped_with(line, slot_ms);
+        let is_namesake = |other: &Line<'_>| other.stem() == line.stem();
+        let namesakes: Vec<_> = swapped.iter().copied().filter(is_namesake).collect();
+        match (&namesakes[..], &swapped[..]) {
+            ([other, ..], _) => {
+                let own_side = self.swapped_with(other, slot_ms).into_iter().filter(is_namesake).count();
+                if own_side == namesakes.len() { namesakes } else { Vec::new() }
+            }
+            ([], [other]) if self.swapped_with(other, slot_ms).len() == 1 => swapped,
+            _ => Vec::new(),
+        }
+    }
+
+    fn swapped_with(&self, line: &Line<'a>, slot_ms: u64) -> Vec<Line<'a>> {
+        let matters = |other: &Line<'_>| {
+            let may_start = other.listing.hold == Hold::Free && other.listing.hidden_ms.is_none();
+            other.is_swapped_with(line)
+                && (may_start || self.has_taken(other, slot_ms) || self.may_be_working(other))
+        };
+        if line.listing.removed == 0 {
+            self.removed.iter().copied().filter(matters).collect()
+        } else {
+            Line::all(self.view).filter(matters).collect()
+        }
     }
 
     fn progress<'b>(&'b self, line: &Line<'b>) -> &'b Progress {
@@ -159,33 +190,24 @@ impl<'a> Edits<'a> {
         if line.progress.running.is_some() || line.progress.last_result().is_some() {
             return false;
         }
-        let own = self.copies_with(line.role);
-        let is_unanswered = |other: Line<'_>| {
-            let theirs = self.copies_with(other.role);
-            !theirs.is_empty() && theirs.iter().all(|copy| !own.contains(copy))
-        };
-        Line::all(self.view)
-            .filter(|other| other.listing.origin.version != line.listing.origin.version)
-            .filter(|other| other.listing.have & line.listing.have != 0 && other.resembles(line))
-            .any(is_unanswered)
-    }
-
-    /// Returns the checksums of the copies of a crontab from which hosts request this job.
-    fn copies_with(&self, role: &str) -> Vec<u32> {
-        let records = self.view.records_having(Having::Roles);
-        let all = records.flat_map(|record| offers(record, self.view.requests(), role));
-        all.flatten().map(|(_, report)| report.version).collect()
+        let is_requested =
+            |role| self.view.records_having(Having::Roles).any(|it| it.job_index(role).is_some());
+        Line::all(self.view).any(|old| {
+            line.may_follow(&old) && old.listing.have & line.listing.have != 0 && is_requested(old.role)
+        })
     }
 }
 
-/// Whether a name ends as `gms cron` derives it: in six hex digits, and perhaps a count.
-fn is_derived(name: &str) -> bool {
+/// Returns the first part of a name that ends as `gms cron` derives it: in six hex digits, and perhaps a count.
+fn derived_stem(name: &str) -> Option<&str> {
     let is_checksum =
         |part: &str| part.len() == 6 && part.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
-    let Some((_, ending)) = name.split_once('-') else { return false };
-    let mut parts = ending.rsplit('-');
-    let last = parts.next().unwrap_or_default();
-    is_checksum(last) || (last.parse::<u16>().is_ok() && parts.next().is_some_and(is_checksum))
+    let (rest, last) = name.rsplit_once('-')?;
+    if is_checksum(last) {
+        return Some(rest);
+    }
+    let (stem, checksum) = rest.rsplit_once('-')?;
+    (last.parse::<u16>().is_ok() && is_checksum(checksum)).then_some(stem)
 }
 
 #[cfg(test)]
@@ -194,11 +216,13 @@ mod tests {
 
     #[test]
     fn derived_names_end_in_a_checksum() {
-        for name in ["backup-3f9a1c", "db.send-reports-07c4e2", "job-000000-12"] {
-            assert!(is_derived(name), "{name}");
+        for (name, stem) in
+            [("backup-3f9a1c", "backup"), ("db.a-b-07c4e2", "db.a-b"), ("job-000000-12", "job")]
+        {
+            assert_eq!(derived_stem(name), Some(stem));
         }
         for name in ["backup", "facade", "facade-2", "backup-2", "backup-3f9a1", "a-3f9a1c-b", ""] {
-            assert!(!is_derived(name), "{name}");
+            assert_eq!(derived_stem(name), None, "{name}");
         }
     }
 }
