@@ -1,6 +1,7 @@
 //! Lets the commands and clients in a member's checks and hooks reach that member.
 //!
 //! They can't see the member's flags, and the default port may be another member's. So they get `GMS_AT`.
+//! They don't get the member's secret, which a command with `--at` would send to another address.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -37,9 +38,5 @@ fn leading_to(args: &OutsideArgs, port: Option<SocketAddr>) -> Vec<Variable> {
     if is_https && std::env::var_os("GMS_AT").is_some_and(|at| at.to_string_lossy().starts_with("https://")) {
         return Vec::new();
     }
-    let mut all = vec![("GMS_AT", network::http_address(port, is_https).into())];
-    // A pipe can't be read again.
-    let secret = args.http_secret.as_ref().filter(|file| file.is_file()).and_then(absolute);
-    all.extend(secret.map(|file| ("GMS_HTTP_SECRET", file.into())));
-    all
+    vec![("GMS_AT", network::http_address(port, is_https).into())]
 }

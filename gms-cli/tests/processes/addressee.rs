@@ -70,7 +70,7 @@ fn the_secret_of_the_file_goes_to_no_other_address() {
 #[test]
 fn checks_and_hooks_reach_their_own_member() {
     let program = gms(&[]).get_program().to_str().unwrap().to_owned();
-    for flags in ["--http-secret secret", "--socket a.sock"] {
+    for flags in ["--log warn", "--http-secret secret --socket a.sock"] {
         let dir = TempDir::new().unwrap();
         dir.write_with_mode("secret", 0o600, "word");
         let hook = format!("#!/bin/sh\ncd /; grep -q lease_started && {program} tag set hook=ran\nexit 0");
@@ -83,4 +83,15 @@ fn checks_and_hooks_reach_their_own_member() {
             it["tags"]["hook"] == "ran" && it["tags"]["check"] == "ran"
         });
     }
+}
+
+#[test]
+fn a_check_gets_no_secret() {
+    let dir = TempDir::new().unwrap();
+    dir.write_with_mode("secret", 0o600, "word");
+    let mut command = dir.command(&format!("{RUN} --http 127.0.0.1:0 --http-secret secret"));
+    let member =
+        Member::spawn("a", command.args(["--health-cmd", r#"echo "[$GMS_HTTP_SECRET] $GMS_AT" >>seen"#]));
+    dir.wait_for("seen", &member.http);
+    assert!(dir.read("seen").starts_with("[] "), "{}", dir.read("seen"));
 }
