@@ -116,7 +116,9 @@ fn a_balancer_holds_silent_backends_and_gets_the_news() {
     lists_until(dir, "all", "m0m1m2m3m4");
     stdout(&mut ask(&balancer, "wait --ready"));
     assert_eq!(balancer.get("/v1/members/m1")["quiet"], true);
-    assert_eq!(balancer.get("/v1/sd").as_array().unwrap().len(), 5);
+    // A new cluster withholds its targets while it fills.
+    let (_, targets) = until("targets", || balancer.http("GET /v1/sd", ""), |(status, _)| *status != 503);
+    assert_eq!(targets.as_array().unwrap().len(), 5);
     assert_eq!(balancer.get("/v1/view?follows=false")["members"].as_array().unwrap().len(), 2);
     for line in ["view --json", "view --status alive --json", "versions --json"] {
         let answer: Value = serde_json::from_str(&stdout(&mut ask(&balancer, line))).unwrap();
