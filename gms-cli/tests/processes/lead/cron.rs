@@ -68,6 +68,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
 
 //= docs/protocol.md#sc-19
 #[test]
+#[ignore = "slow, so .ci/run runs it"]
 fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
     let host = Host::start();
     let line = |word| format!("@every 1s echo $GMS_SCHEDULED_AT {word} >> runs");
@@ -80,10 +81,11 @@ fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
     };
     wait_until("all have read it", || reloads() == 3);
     wait_for_runs(2);
-    for (edits, file) in (1..).zip(["c", "b"]) {
+    // A new job skips its first 1.25 T.
+    for (edits, file, runs) in [(1, "c", 8), (2, "b", 2)] {
         host.crontab(file, &line("new"));
         wait_until("it has read the edit", || reloads() == 3 + edits);
-        wait_for_runs(3);
+        wait_for_runs(runs);
     }
     host.wait_for("runs", "new");
     let runs = host.read("runs");
