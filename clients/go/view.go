@@ -17,6 +17,9 @@ type Member struct {
 	Drains bool              `json:"drains"`
 	Tags   map[string]string `json:"tags"`
 	Quiet  bool              `json:"quiet"` // Whether its heartbeats are overdue at the member that answered.
+
+	// Where its service listens, as "IP:PORT", or "". In the list for "service=NAME", that is the named service.
+	ServiceAddr string `json:"service_addr,omitempty"`
 }
 
 // Role is a role and its owner a moment ago. Use it to route requests, never to guard work.

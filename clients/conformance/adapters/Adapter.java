@@ -120,6 +120,7 @@ public final class Adapter {
             case "serving" -> client.watchServing(list -> {
                 list.warning().ifPresent(why -> say(id, "warning", why));
                 list.members().stream().filter(list::isQuiet).forEach(it -> say(id, "quiet", it.name()));
+                list.members().forEach(it -> say(id, "address", it.name(), it.serviceAddr().orElse("-")));
                 say(id, "members", String.join(" ", list.members().stream().map(Member::name).toList()));
             }, "service=" + name);
             case "owner" -> say(id, "owner", client.owner(name)

@@ -131,6 +131,7 @@ class Job:
             for member in found.members:
                 if member.quiet:
                     say(self.name, "quiet", member.name)
+                say(self.name, "address", member.name, member.service_addr or "-")
             say(self.name, "members", *(member.name for member in found.members))
 
     def owner(self) -> None:

@@ -101,6 +101,38 @@ def test_only_an_order_empties_a_serving_list(w: World) -> None:
     wait_for(job)
 
 
+def wait_for_address(job: Job, member: Member, port: "int | None") -> None:
+    address = f"{member.addr.rpartition(':')[0]}:{port}" if port else "-"
+    while list(job.next("address").words) != [member.name, address]:
+        pass
+
+
+@needs("serving")
+def test_each_service_of_a_host_has_its_own_list_and_address(w: World) -> None:
+    services = ("web = { port = 8080 }", "api = { port = 9000 }", "worker = {}")
+    own, host = w.pair(*(word for it in services for word in ("--service", it)))
+    client = w.client(own)
+    web, api, worker = (client.start("serving", name=it) for it in ("web", "api", "worker"))
+    wait_for_address(web, host, 8080)
+    wait_for_address(api, host, 9000)
+    wait_for_address(worker, host, None)
+    host.command("drain", "web")
+    eventually(lambda: not web.all("members")[-1].words)
+    assert all(line.words for line in api.all("members"))
+
+
+@needs("serving")
+def test_the_tag_port_gives_an_address_only_if_it_is_valid(w: World) -> None:
+    own, host = w.pair("--tag", "service=web,port=8080")
+    job = w.client(own).start("serving", name="web")
+    wait_for_address(job, host, 8080)
+    for invalid in "0", "65536", "http":
+        host.command("tag", "set", f"port={invalid}")
+        wait_for_address(job, host, None)
+        host.command("tag", "set", "port=65535")
+        wait_for_address(job, host, 65535)
+
+
 @needs("serving")
 def test_early_warnings_need_no_majority(w: World) -> None:
     m1, web = w.pair("--tag", "service=web")

@@ -100,6 +100,9 @@ func (j *job) run(ctx context.Context, client *gms.Client, verb string) error {
 			if list.Warning != "" {
 				fmt.Println(j.id, "warning", list.Warning)
 			}
+			for _, member := range list.Members {
+				fmt.Println(j.id, "address", member.Name, orDash(member.ServiceAddr))
+			}
 			return j.printMembers(list.Members)
 		}, "service="+name)
 	case "owner":

@@ -28,6 +28,8 @@ class Member:
     tags: Mapping[str, str] = field(hash=False)
     quiet: bool = False
     """Whether its heartbeats are overdue at the member that answered."""
+    service_addr: str | None = None
+    """Where its service listens, as `IP:PORT`. In the list for `service=NAME`, that is the named service."""
 
 
 @dataclass(frozen=True)
@@ -54,10 +56,7 @@ def members(endpoints: Sequence[Endpoint]) -> list[Member]:
 
 
 def members_in(answer: Json) -> list[Member]:
-    return [
-        Member(m["name"], m["id"], m["addr"], m["status"], m["drains"], m["tags"], bool(m.get("quiet")))
-        for m in answer["members"]
-    ]
+    return list(map(_member, answer["members"]))
 
 
 def roles(endpoints: Sequence[Endpoint]) -> list[Role]:
@@ -93,6 +92,19 @@ def _read(endpoint: Endpoint, path: str) -> Json:
     if answer.get("stale"):
         raise Unavailable(f"{endpoint.address}: the member is not in contact with a majority")
     return answer
+
+
+def _member(member: Json) -> Member:
+    return Member(
+        name=member["name"],
+        id=member["id"],
+        addr=member["addr"],
+        status=member["status"],
+        drains=member["drains"],
+        tags=member["tags"],
+        quiet=bool(member.get("quiet")),
+        service_addr=member.get("service_addr"),
+    )
 
 
 def _role(role: Json) -> Role:

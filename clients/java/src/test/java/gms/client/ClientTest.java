@@ -62,6 +62,14 @@ class ClientTest {
     }
 
     @Test
+    void aServiceHasItsHostsAddressAndItsOwnPort() {
+        Member web = new Member("h1", "1", "[fd00::1]:7790", "alive", false, Map.of("port", "8080"));
+        assertEquals("[fd00::1]:8080", web.serviceAddr().orElseThrow());
+        // A record pattern names every component, so their number must stay.
+        assertEquals(6, Member.class.getRecordComponents().length);
+    }
+
+    @Test
     void anErrorInTheWorkLetsTheRoleExpireAndReachesTheCaller() {
         Error error = new StackOverflowError();
         assertSame(error, assertThrows(Error.class, () -> client.role("x", turn -> {
