@@ -38,8 +38,6 @@ if [ ! -e "$file" ] || [ "$text" != "$(cat "$file")" ]; then
     # This comes first, so that a run that is killed leaves the reload to the next.
     : >"$hidden.pending"
     printf '%s\n' "$text" >"$hidden.new"
-    # nginx would not start with a file that a power cut has left empty.
-    sync "$hidden.new"
     mv "$hidden.new" "$file"
 fi
 
@@ -47,6 +45,8 @@ fi
 said=$(nginx -t -q 2>&1) || fail "nginx keeps its old servers until nginx -t passes: $said"
 old=$(workers)
 said=$(nginx -s reload 2>&1) || fail "nginx can't be reloaded, so start it if it is down: $said"
+# nginx would not start with a file that a power cut has left empty. A busy disk must not delay the reload.
+sync "$file"
 # nginx can still refuse the configuration, as for a port that is in use. Only a new worker shows that it did not.
 for _ in $(seq 100); do
     if workers | grep -qvxF "$old"; then
