@@ -36,6 +36,7 @@ const PAGES: &[&str] = &[
     "docs/guide/schedules.md",
     "docs/guide/security.md",
     "docs/guide/services.md",
+    "docs/guide/several-services.md",
     "docs/guide/tuning.md",
     "docs/job-guarantees.md",
     "docs/other-detectors.md",
