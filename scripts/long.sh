@@ -12,7 +12,7 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
 
-PARTS="manual builds peers portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases old_programs ordinary joins kills gray balancer large upgrades models"
+PARTS="manual builds peers portable debian programs clients networks owners replicas reunions mixed_reunions members_only rollouts lists outages certificates advice manifests kubernetes chart fuzz nemesis mixed planted warnings sweeps artifacts releases old_programs ordinary joins kills gray balancer services large upgrades models"
 budget=${BUDGET:-300}
 [[ $budget =~ ^[1-9][0-9]{1,2}$ ]] && ((budget >= 60 && budget <= 900)) ||
     { echo "BUDGET is $budget: give 60 to 900 seconds, so that each part ends within 20 minutes" >&2 && exit 2; }
@@ -110,6 +110,7 @@ programs() {
     install_promtool
     python_step 10m "programs: Prometheus and the README" testing/labs/followers.py "$gms"
     python_step 20m "programs: HAProxy" testing/labs/balancer.py "$gms"
+    python_step 5m "programs: nginx" testing/labs/nginx.py "$gms"
     unpack cron usr/sbin/cron
     python_step 10m "programs: beside Debian's cron" testing/labs/cron_compare.py "$gms" "$unpacked"
     has_docker || { not_here "programs: containers" "needs a Docker engine" && return; }
@@ -384,6 +385,15 @@ balancer() {
     is_root || { not_here "balancer: all" "needs root" && return; }
     release_files
     python_step 20m "balancer: all" testing/labs/failed_requests.py "$target"/long/dist/gms-*-linux
+    sed 's/^/     /' "$log"
+}
+
+# Several services on each host: planned work behind HAProxy and nginx, the times of failures, and the cost among 100.
+services() {
+    is_root || { not_here "services: all" "needs root" && return; }
+    install_promtool
+    release_files
+    python_step 20m "services: all" testing/labs/services.py "$target"/long/dist/gms-*-linux
     sed 's/^/     /' "$log"
 }
 

@@ -1,9 +1,13 @@
-"""The service and the clients of failed_requests.py. Run as a program, it is the service."""
+"""The service and the clients of failed_requests.py and services.py.
+
+Run as a program, it is the service, at the port in its argument or else at 8080.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import socket
+import sys
 import time
 from collections import Counter
 from collections.abc import Iterable
@@ -42,8 +46,8 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
         writer.close()
 
 
-async def serve() -> None:
-    server = await asyncio.start_server(answer, "0.0.0.0", 8080, backlog=1024)
+async def serve(port: int) -> None:
+    server = await asyncio.start_server(answer, "0.0.0.0", port, backlog=1024)
     await server.serve_forever()
 
 
@@ -102,4 +106,4 @@ async def send(clients: Iterable[Client], stop: Event) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(serve())
+    asyncio.run(serve(int(sys.argv[1]) if sys.argv[1:] else 8080))
