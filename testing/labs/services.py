@@ -4,7 +4,7 @@
 Usage, as root: services.py GMS [CHECK...]    Needs haproxy, nginx, promtool, jq, socat and curl.
 
 Hosts 1 to 5 have the services, the first three vote, and host 9 is the balancer.
-`detection` and `hundred` need an idle machine. With ONLY_PRINT=1, they only print their figures.
+The targets for times and packets need an idle machine. With ONLY_PRINT=1, a missed one fails no check.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import asyncio
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import threading
@@ -42,6 +43,8 @@ SHORT, SHORT_PORT = "short", 8000
 INTERVAL, ALLOWANCE = 1, 0.1
 # Seconds by which followers of one member may differ, because they share the processor.
 NOISE = 0.02
+# Seconds that a client waits. This lab asks whether requests fail, and failed_requests.py how slow they are.
+PATIENCE = 10
 # Stands in for systemd, in front of that of balancer.py.
 SYSTEMCTL = """#!/bin/bash
 [ "$*" != "reload gms" ] || { kill -HUP "$(cat gms.pid)"; exec gms config check gms.toml; }
@@ -112,6 +115,7 @@ class Balancers:
 
     def __init__(self) -> None:
         self.ports: dict[str, int] = {}
+        self.drain_times: list[float] = []
         self.recipe = blocks(GUIDE, "haproxy")[0]
         assert self.recipe == blocks(balancer.GUIDE, "haproxy")[0], "the two guides have different recipes"
         give_nginx_a_home("proxy_next_upstream off;")
@@ -142,21 +146,36 @@ class Balancers:
         Path(f"h9/gms-follow@{name}.sh").write_text(follower)
         run(re.sub(f"(followers/|gms-follow@){service}", rf"\1{name}", script), BALANCER)
 
-    def wait_for(self, service: str) -> None:
-        """Waits until all hosts answer through both balancers."""
+    def wait_for(self, service: str, hosts: Iterable[int] = HOSTS) -> None:
+        """Waits until exactly these hosts answer through both balancers."""
+        wanted = {f"h{n}" for n in hosts}
 
-        def all_answer(port: int) -> bool:
-            script = f"for n in {{1..10}}; do curl -sI -X GET 10.0.0.{BALANCER}:{port}/work/0 || true; done"
-            return len(set(re.findall(r"from: (h\d)", sh(script)))) == len(HOSTS)
+        def is_settled(port: int) -> bool:
+            address, request = (f"10.0.0.{BALANCER}", port), "GET /work/0 HTTP/1.0\r\n\r\n"
+            answers = (balancer.exchange(socket.AF_INET, address, request) for _ in range(2 * len(HOSTS)))
+            return set(re.findall(r"from: (h\d)", "".join(answers))) == wanted
 
-        until(f"all servers of {service}", lambda: all(map(all_answer, FRONTS[service])))
+        until(f"{service} on {wanted}", lambda: all(map(is_settled, FRONTS[service])))
+
+    def run_with_drain(self, script: str, host: int, services: Iterable[str]) -> None:
+        """Lengthens the script's `sleep` by the time of the drain, which a busy machine can stretch."""
+        drain, sleep, rest = script.partition("sleep")
+        run(drain, host)
+        began = time.monotonic()
+        for service in services:
+            self.wait_for(service, set(HOSTS) - {host})
+        self.drain_times.append(time.monotonic() - began)
+        run(sleep + rest, host)
 
     @contextmanager
     def load(self, what: str, failing: Iterable[str] = ()) -> Iterator[None]:
         """Sends requests meanwhile. Exactly the clients in `failing` must see some of them fail."""
         host = f"10.0.0.{BALANCER}"
         # A reload of nginx closes idle connections, and these clients would not repeat a request then.
-        clients = {name: traffic.Client((host, port), reuses=False) for name, port in self.ports.items()}
+        clients = {
+            name: traffic.Client((host, port), reuses=False, timeout=PATIENCE)
+            for name, port in self.ports.items()
+        }
         stop = threading.Event()
         with ThreadPoolExecutor(1) as pool:
             sending = pool.submit(asyncio.run, traffic.send(clients.values(), stop))
@@ -198,14 +217,15 @@ def add_a_service(balancers: Balancers) -> None:
 def deploy(balancers: Balancers) -> None:
     with balancers.load("a rolling deploy of web"):
         for n in HOSTS:
-            run(step("gms undrain web"), n)
-        balancers.wait_for("web")
+            balancers.run_with_drain(step("gms undrain web"), n, ["web"])
+            balancers.wait_for("web")
 
 
 def patch(balancers: Balancers, host: int) -> None:
     drain, _ = step("reboot").split("reboot")
     with balancers.load(f"the patch of h{host}"):
-        run(f'gms status --without "$(hostname)"\n{drain}', host)
+        run('gms status --without "$(hostname)"', host)
+        balancers.run_with_drain(drain, host, PORTS)
         expect_targets(HOSTS)
         run(f"{REBOOT}gms wait --serving", host)
         for service in PORTS:
@@ -236,6 +256,9 @@ def planned_work() -> None:
     # This shows that the clients would notice a failure.
     with balancers.load("a restart of web without a drain", ["web behind HAProxy", "web behind nginx"]):
         run("systemctl stop web; sleep 1; systemctl start web", HOSTS[-1])
+    show("both balancers have a drain", balancers.drain_times)
+    # The guide sleeps for 3 s, and the longest request takes 1 s.
+    demand({"the guide's sleep is long enough": max(balancers.drain_times) <= 2})
 
 
 def demand(targets: dict[str, bool]) -> None:

@@ -57,6 +57,7 @@ class Client:
 
     address: tuple[str, int]
     reuses: bool
+    timeout: float = TIMEOUT
     # It counts `sent`, `failed` and `slow` requests, and the words of the answers: hosts, `new` and `reused`.
     counts: Counter[str] = field(default_factory=Counter)
     idle: list[Connection] = field(default_factory=list)
@@ -65,7 +66,7 @@ class Client:
         self.counts["sent"] += 1
         began = time.monotonic()
         try:
-            self.counts.update(await asyncio.wait_for(self._exchange(work), work + TIMEOUT))
+            self.counts.update(await asyncio.wait_for(self._exchange(work), work + self.timeout))
         except (OSError, asyncio.IncompleteReadError, asyncio.TimeoutError):
             self.counts["failed"] += 1
         else:
