@@ -264,7 +264,8 @@ Examples:
   gms drain --wait && reboot
   gms drain web && systemctl restart web && gms undrain web
 
-A clean stop of the member ends its drains. With a state directory, a crash does not.";
+A clean stop of the member ends its drains. With a state directory, a crash
+does not.";
 
 /// Arguments of `gms drain`.
 #[derive(Args, Clone, Debug)]

@@ -142,7 +142,7 @@ mod tests {
             ("web.join = 'a'", "go above the first [service.NAME]"),
             ("web.health_cmd = true", "one shell command"),
             ("web.health_cmd = ''", "would always pass"),
-            ("web.health_cmd = 'check s3cret &'", "background"),
+            ("web.health_cmd = 'check s3cret &'", "ends with &"),
             ("web.health_fall = 2", "no health_cmd"),
             ("web = { health_cmd = 'check s3cret', health_fall = 0 }", "health_fall"),
             ("web = { health_cmd = 'check s3cret', health_interval = 5 }", "health_interval"),

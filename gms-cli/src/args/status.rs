@@ -115,7 +115,7 @@ Each member tells what it saw. Ask orders-3 itself about its pauses.";
 #[command(after_help = WHY_EXAMPLES)]
 pub(crate) struct WhyArgs {
     /// Name, id or address of a member, or else the name of a job; either may be gone. Or else that of a service
-    #[arg(value_name = "JOB|HOST|SERVICE", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(value_name = "JOB|HOST", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) member: String,
     /// Explain the job, even if a member has the same name
     #[arg(long)]

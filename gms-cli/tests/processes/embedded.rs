@@ -90,7 +90,17 @@ async fn https_ignores_the_programs_rustls_provider() {
 async fn a_mounted_router_names_its_path() {
     let (gms, at) = mounted(Options::new()).await;
     gms.joined().await.unwrap();
-    assert_eq!(Client::new(&at).targets().await.unwrap()[0].labels["__metrics_path__"], "/ops/gms/metrics");
+    let client = Client::new(&at);
+    // A new cluster gives no targets while members may still join.
+    let began = Instant::now();
+    let targets = loop {
+        match client.targets().await {
+            Ok(targets) => break targets,
+            Err(error) => assert!(began.elapsed() < DEADLINE, "{error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    };
+    assert_eq!(targets[0].labels["__metrics_path__"], "/ops/gms/metrics");
     let mut stream = TcpStream::connect(at.trim_end_matches("/ops/gms")).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream.write_all(b"GET /ops/gms/v1/openapi.json HTTP/1.0\r\n\r\n").unwrap();
