@@ -97,10 +97,10 @@ pub use seeds::{
     AnswerKind, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seed, Seeds, SeedsRequest,
     SeedsStep, SeedsStepRequest,
 };
-pub use services::MemberService;
 pub use values::{Millis, Tags};
 pub use view::{
-    Member, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, Warning, WireVersions,
+    Member, MemberService, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, Warning,
+    WireVersions,
 };
 pub use writes::{
     Accepted, Checked, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest, TagsAccepted,

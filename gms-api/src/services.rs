@@ -1,25 +1,10 @@
-//! A member's services, and its *entry* for one of them: the member as a follower of that service gets it.
+//! A member's *entry* for one of its services: the member as a follower of that service gets it.
 //!
 //! The core makes the entry's tags. This module adds what only the API's row of a member has.
 
 use gms_core::internal::{is_services_tag, named_service, service_in};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::view::{Member, Service};
-
-/// One service on a member's host.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct MemberService {
-    /// Its name, by which the tag `service` finds it.
-    pub name: String,
-    /// Its address, as `IP:PORT`. Absent without a port.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub addr: Option<String>,
-    /// Whether it serves, or why it does not.
-    pub state: Service,
-}
 
 /// Returns the entry of `member` in the pool with these tags, if it is in that pool.
 pub(crate) fn entry_in(member: &Member, pool: &[(String, String)]) -> Option<Member> {

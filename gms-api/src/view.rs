@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::config::Timing;
-use crate::services::MemberService;
 use crate::values::{Tags, Unknown, words};
 
 /// The cluster as one member sees it.
@@ -252,6 +251,19 @@ pub struct Member {
     #[serde(flatten)]
     #[schema(ignore)]
     pub(crate) unknown: Unknown,
+}
+
+/// One service on a member's host.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MemberService {
+    /// Its name, by which the tag `service` finds it.
+    pub name: String,
+    /// Its address, as `IP:PORT`. Absent without a port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addr: Option<String>,
+    /// Whether it serves, or why it does not.
+    pub state: Service,
 }
 
 words! {

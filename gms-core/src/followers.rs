@@ -16,7 +16,6 @@
 //! No vote, lease or removal depends on this module. T is the member timeout.
 
 mod doubts;
-mod former;
 pub(crate) mod list;
 pub(crate) mod news;
 mod quiet;

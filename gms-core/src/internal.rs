@@ -190,12 +190,12 @@ pub fn choose_serving(
 ///
 /// The member has no such service, or can't make requests now.
 #[cfg(feature = "runtime")]
-pub async fn order_drain(
+pub fn order_drain(
     gms: &crate::Gms,
     service: Option<String>,
     drains: bool,
-) -> Result<(), crate::CommandError> {
-    gms.order_drain(service, drains).await
+) -> impl Future<Output = Result<(), crate::CommandError>> {
+    gms.order_drain(service, drains)
 }
 
 /// Returns a stream that also reports the leaves that no view shows yet.

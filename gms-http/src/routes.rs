@@ -35,7 +35,7 @@ use table::Table;
 /// The routes alone. Other paths are left to the application.
 pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Router {
     let places = Arc::new(events::Places::new(limits));
-    Table::new(app, access, limits)
+    with_claims(Table::new(app, access, limits))
         .json(routes::READY, monitoring::ready)
         .json(routes::HEALTHY, monitoring::healthy)
         .raw(routes::METRICS.spec, monitoring::metrics)
@@ -88,6 +88,13 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::SUSPECT, members::suspect)
         .json(routes::CHECK, members::check)
         .json(routes::REMOVE, members::remove)
+        .finish()
+        .method_not_allowed_fallback(wrong_method)
+}
+
+/// Adds the routes by which clients take roles and locks.
+fn with_claims(table: Table) -> Table {
+    table
         .json(routes::OPEN_CLAIM, claims::open)
         .json(routes::CLAIM, claims::read)
         .json(routes::RENEW, claims::renew)
@@ -101,8 +108,6 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::RELEASE_BY_SECRET, claims::release_by_secret)
         .json(routes::CLOSE_CLAIM, claims::close)
         .raw(routes::OPEN_PROOF.spec, claims::open_proof)
-        .finish()
-        .method_not_allowed_fallback(wrong_method)
 }
 
 /// The routes for a listener of their own.

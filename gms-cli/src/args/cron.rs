@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 
 use super::job::{AttemptArgs, ExitCodes, notice_command};
 use super::run::{MEMBER_END, RunArgs};
-use super::{settings, values};
+use super::{usage, values};
 use crate::schedule;
 
 const SHORT_EXAMPLES: &str = "\
@@ -162,7 +162,7 @@ impl JobOptions {
             return Err(format!("there is no option {key:?}: write name, {}", known.join(", ")));
         }
         let word = value.map_or_else(|| format!("--{key}"), |value| format!("--{key}={value}"));
-        let matches = command.try_get_matches_from([word]).map_err(settings::sentence)?;
-        self.update_from_arg_matches(&matches).map_err(settings::sentence)
+        let matches = command.try_get_matches_from([word]).map_err(usage::sentence)?;
+        self.update_from_arg_matches(&matches).map_err(usage::sentence)
     }
 }

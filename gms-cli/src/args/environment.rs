@@ -69,7 +69,7 @@ pub(super) fn misspelling(command: &Command, name: &str, value: &str) -> Option<
     let meant = meant(command, name)?;
     let arg = setting(command, meant)?;
     // To lose a schedule is worse than to refuse a stranger.
-    let is_meant = meant == "GMS_SCHEDULE" || super::settings::check(arg, &[value.into()]).is_ok();
+    let is_meant = meant == "GMS_SCHEDULE" || super::lone_flag::check(arg, &[value.into()]).is_ok();
     near_miss(command, name).filter(|_| is_meant)
 }
 

@@ -14,8 +14,10 @@ use serde::Deserialize;
 use toml::{Spanned, Table, Value};
 
 use super::HealthArgs;
-use super::settings::sentence;
+use super::usage::sentence;
 
+/// The flag that a file sets with tables.
+pub(crate) const SERVICE: &str = "service";
 const SHAPE: &str = r#"write NAME = { port = 8080, health_cmd = "COMMAND" }"#;
 const SETTINGS: &str = "port, health_cmd, health_interval, health_timeout, health_fall and health_rise";
 

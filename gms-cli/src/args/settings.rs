@@ -5,16 +5,17 @@
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use clap::builder::{OsStr, Resettable};
+use clap::builder::Resettable;
 use clap::{Arg, ArgAction, Command};
 use gms_text::{excerpt, limits};
 use toml::{Spanned, Value};
 
-use super::services::{self, ServiceSettings};
+use super::lone_flag::{check, detached, with_default};
+use super::services::{self, SERVICE, ServiceSettings};
+use super::usage::sentence;
 use super::values::OrOff;
 use super::{RunArgs, habits};
 use crate::exit::Failure;
@@ -22,9 +23,6 @@ use crate::package;
 
 /// Flags that take a whole list as their one value.
 const LISTS_IN_ONE_VALUE: [&str; 3] = ["at", "log", "success-codes"];
-
-/// The flag that a file sets with tables.
-pub(crate) const SERVICE: &str = "service";
 
 /// What a file sets, with the names of the flags.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -284,18 +282,6 @@ fn wrong_kind(arg: &Arg, value: &Value) -> Option<&'static str> {
     }
 }
 
-fn is_check(arg: &Arg) -> bool {
-    arg.get_long().is_some_and(|flag| flag.ends_with("health-cmd"))
-}
-
-/// The flag without its rules about other flags, whose absence clap takes for a bug.
-fn detached(arg: &Arg) -> Arg {
-    arg.clone()
-        .conflicts_with(Resettable::Reset)
-        .requires(Resettable::Reset)
-        .overrides_with(Resettable::Reset)
-}
-
 fn unknown(key: &str, run: &Command) -> String {
     // The comparison takes long for a long key.
     let key = &excerpt(key);
@@ -334,40 +320,8 @@ fn unusable(key: &str, value: &Value) -> String {
     }
 }
 
-/// Has clap parse the values, so that it says the same as on the command line.
-pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
-    if is_check(arg) {
-        // clap would quote the command, and status shows the error of a reload to all.
-        super::checks::refuse(&values.concat())?;
-    }
-    if arg.get_long() == Some(SERVICE) {
-        return values.iter().try_for_each(|text| services::parse(text).map(drop));
-    }
-    let arg = detached(arg).env(Resettable::Reset);
-    let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));
-    lone.try_get_matches_from::<_, &str>([]).map(drop).map_err(sentence)
-}
-
-/// What clap says is wrong, in one line.
-pub(crate) fn sentence(mut error: clap::Error) -> String {
-    crate::output::escape_arguments(&mut error);
-    let text = error.to_string();
-    // What follows the first empty line is about the command line.
-    let lines = text.trim_start_matches("error: ").lines().take_while(|line| !line.is_empty());
-    lines.fold(String::new(), |mut all, line| {
-        let _ = write!(all, "{}{}", if all.is_empty() { "" } else { " " }, line.trim());
-        all
-    })
-}
-
 fn unreadable(file: &Path, error: &std::io::Error) -> Failure {
     Failure::usage(format!("{} can't be read ({error}): name a readable file", file.display()))
-}
-
-fn with_default(arg: Arg, values: &[String]) -> Arg {
-    let takes_one = !matches!(arg.get_action(), ArgAction::Append);
-    let values = if takes_one { vec![values.join(",")] } else { values.to_vec() };
-    arg.default_values(values.into_iter().map(OsStr::from))
 }
 
 #[cfg(test)]

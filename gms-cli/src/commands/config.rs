@@ -14,10 +14,11 @@ use gms_text::{escape, excerpt};
 
 use crate::args::environment::{blame_usage, is_set, without_empty_variables};
 use crate::args::lists::split_member;
+use crate::args::services::SERVICE;
 use crate::args::settings::{
-    SERVICE, Settings, USUAL_FILE, all_flags, is_packaged, known, named_file, sentence, usual_file,
-    without_effect,
+    Settings, USUAL_FILE, all_flags, is_packaged, known, named_file, usual_file, without_effect,
 };
+use crate::args::usage::sentence;
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, conflicts, short_names};
 use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};

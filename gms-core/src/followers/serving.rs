@@ -13,6 +13,8 @@
 //! has no members, and the asked member has forgotten who served. So the list that a follower already
 //! has counts as recent too, and a pool that is probably coming back is *awaited* instead of empty.
 
+mod former;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -29,7 +31,7 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 use super::Gray;
-use super::former::{Change, Former, Formers};
+use former::{Change, Former, Formers};
 
 /// Members that drop out within this time of each other may share the cause.
 pub const RECENT: Duration = Duration::from_secs(30);

@@ -147,6 +147,21 @@ pub(super) struct Driver {
     finished: bool,
 }
 
+/// Creates what the driver shares with its handles.
+fn first_shared(
+    engine: &Engine,
+    me: &Arc<Member>,
+    events: &EventSink,
+    transport: &Arc<dyn Transport>,
+    views: watch::Receiver<Option<Arc<View>>>,
+    members: watch::Receiver<MemberList>,
+) -> Arc<Shared> {
+    let cluster = &engine.setup().config.cluster_name;
+    let shared = Shared::new(me, events.subscriptions(), Arc::clone(transport), views, members, cluster);
+    shared.counters.incarnations.add_one();
+    Arc::new(shared)
+}
+
 fn first_engine(
     now: Timestamp,
     mut setup: Setup,
@@ -177,10 +192,7 @@ impl Driver {
         let events = EventSink::new(&me.name, event_capacity);
         let stream = events.subscriptions().subscribe();
         let ((views, seen), (members, listed)) = (watch::channel(None), watch::channel(Default::default()));
-        let marked = &engine.setup().config.cluster_name;
-        let shared =
-            Arc::new(Shared::new(&me, events.subscriptions(), Arc::clone(&transport), seen, listed, marked));
-        shared.counters.incarnations.add_one();
+        let shared = first_shared(&engine, &me, &events, &transport, seen, listed);
         let (sender, requests) = mpsc::unbounded_channel();
         let gms = Gms::new(cluster, Arc::clone(&shared), RequestQueue::new(sender));
         let driver = Self {

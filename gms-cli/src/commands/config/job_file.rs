@@ -9,7 +9,7 @@ use std::path::Path;
 
 use gms_text::{decode, excerpt};
 
-use crate::args::{self, conflicts, environment, settings};
+use crate::args::{self, conflicts, environment, lone_flag};
 use crate::daemon::outside;
 use crate::environment_file::assignments;
 use crate::exit::Failure;
@@ -101,7 +101,7 @@ fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
             "GMS_SCHEDULE is empty, so the job would run without pause: set it, or remove the line".into(),
         ),
         "" => None,
-        _ => settings::check(arg, &[value.into()]).err().map(|wrong| format!("{name}: {wrong}")),
+        _ => lone_flag::check(arg, &[value.into()]).err().map(|wrong| format!("{name}: {wrong}")),
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::health::Reloader;
 use super::transport::Secrets;
 use crate::args::RunArgs;
+use crate::args::services::SERVICE;
 use crate::args::settings::{self, Settings};
 use crate::blocking::off_the_runtime;
 use crate::files::read_secret;
@@ -82,7 +83,7 @@ impl Files {
                 Ok(now) => {
                     let mut changed = started.differences(&now);
                     if self.follows_services {
-                        changed.retain(|key| key != settings::SERVICE);
+                        changed.retain(|key| key != SERVICE);
                         refusals.extend(reload_services(file, &now, services).err());
                     }
                     remarks.notes.extend(unapplied(file, &changed));

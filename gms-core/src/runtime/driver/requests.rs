@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
-use crate::event::{Event, StopReason};
+use crate::event::{Event, Status, StopReason, Warning};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
 use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
@@ -32,7 +32,7 @@ fn check_tags(given: &[(String, String)]) -> Result<(), CommandError> {
 }
 
 impl Driver {
-    pub(super) fn publish_peer_report(&self, now: Timestamp, status: &crate::event::Status) {
+    pub(super) fn publish_peer_report(&self, now: Timestamp, status: &Status) {
         let node = self.engine.node();
         let mut report = node.peer_report();
         if status.view.is_none() {
@@ -68,20 +68,8 @@ impl Driver {
 
     fn handle_request(&mut self, now: Timestamp, request: Request) {
         match request {
-            Request::Status(reply) => {
-                // The caller reads the report next, to learn whether this view's list is withheld.
-                self.publish_report();
-                let status = self.engine.node().status(now);
-                self.publish_peer_report(now, &status);
-                reply.send(status);
-            }
-            Request::Warnings(reply) => {
-                let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
-                warnings.extend(self.engine.warnings(now));
-                warnings.extend(self.name_warning());
-                self.name_voters_in(&mut warnings);
-                reply.send(warnings);
-            }
+            Request::Status(reply) => reply.send(self.status(now)),
+            Request::Warnings(reply) => reply.send(self.all_warnings(now)),
             Request::Command { member, command, reply } => {
                 reply.send(self.engine.command(now, &member, command));
                 // The application may have ended an operator's drain.
@@ -140,6 +128,22 @@ impl Driver {
                 self.handle_request(crate::clock::now(), *request);
             }
         }
+    }
+
+    fn status(&mut self, now: Timestamp) -> Status {
+        // The caller reads the report next, to learn whether this view's list is withheld.
+        self.publish_report();
+        let status = self.engine.node().status(now);
+        self.publish_peer_report(now, &status);
+        status
+    }
+
+    fn all_warnings(&self, now: Timestamp) -> Vec<Warning> {
+        let mut warnings = self.warnings.list(now, &self.engine.node().status(now));
+        warnings.extend(self.engine.warnings(now));
+        warnings.extend(self.name_warning());
+        self.name_voters_in(&mut warnings);
+        warnings
     }
 
     fn change_tags(&mut self, now: Timestamp, set: Tags, remove: &[String]) -> Result<Tags, CommandError> {

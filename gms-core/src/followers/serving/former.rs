@@ -10,7 +10,7 @@ use crate::member::Member;
 use crate::member::services::service_in;
 use crate::time::Timestamp;
 
-use super::serving::{Service, service_key};
+use super::{Service, service_key};
 
 /// How many former servers one memory holds, and how many named services have one.
 const FORMER_MAX: usize = 1024;
