@@ -79,7 +79,7 @@ fn zone_in(file: &Path) -> Option<TimeZone> {
 
 /// A mount follows the link, so a container has its host's rules under the name UTC.
 fn other_rules(file: &Path, named: &TimeZone) -> Option<TimeZone> {
-    zone_in(file).filter(|rules| !agree(&rules, named))
+    zone_in(file).filter(|rules| !agree(rules, named))
 }
 
 fn is_broken(file: &Path) -> bool {

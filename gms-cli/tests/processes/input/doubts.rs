@@ -5,11 +5,9 @@ use super::*;
 #[test]
 fn a_doubtful_setting_gets_only_a_warning() {
     let folder = Folder::new();
-    for (text, doubt) in [("tag = 'service = web'", "keeps its spaces")] {
-        folder.write("gms.toml", text);
-        folder.says("config check", 0, doubt);
-        folder.member("").wait_log(doubt);
-    }
+    folder.write("gms.toml", "tag = 'service = web'");
+    folder.says("config check", 0, "keeps its spaces");
+    folder.member("").wait_log("keeps its spaces");
 }
 
 #[test]
