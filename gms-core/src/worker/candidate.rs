@@ -32,6 +32,8 @@ const LEAVE_MAX: Duration = Duration::from_millis(500);
 const WARNED_MAX: usize = 16;
 /// How long a member may be unavailable after a drain, before that gets a warning.
 const RESTART_MAX: Duration = Duration::from_secs(30);
+/// How long the first member may take to start beside the job, before that gets a warning.
+const START_MAX: Duration = Duration::from_secs(3);
 
 /// One job as a candidate for its role, the name that the cluster gives to one owner at a time.
 #[derive(Debug, Default)]
@@ -45,6 +47,7 @@ pub(super) struct Claimant {
     open_at: Timestamp,
     is_opening: bool,
     searches_since: Option<Timestamp>,
+    has_had_claim: bool,
     /// How often the job has left a starting member, since it last met one that works.
     moves_at_start: usize,
     /// The latest reason why the job has no turn.
@@ -225,6 +228,7 @@ impl Claimant {
             Reason::Conflict => true,
             // The crontab's own claim warns once for all its jobs.
             Reason::Unavailable | Reason::Draining if spec.is_in_crontab => false,
+            Reason::Unavailable if spec.lock().is_none() && self.has_just_started(cx.now) => false,
             // A user waits for a lock, and wants to know why.
             Reason::Unavailable | Reason::Draining => spec.lock().is_some() || !self.is_maintenance(cx),
             // A rejection by the last address is reported as an error instead.
@@ -248,6 +252,10 @@ impl Claimant {
             Reason::Unavailable => {}
             _ => self.drain = None,
         }
+    }
+
+    fn has_just_started(&self, now: Timestamp) -> bool {
+        !self.has_had_claim && self.searches_since.is_some_and(|since| now.since(since) < START_MAX)
     }
 
     /// Whether the current member drains, or may be restarting after that.
@@ -319,6 +327,7 @@ impl Claimant {
                         cx.claims.insert(id, job);
                         self.claim = Some(OpenClaim::new(cx, id, &sent, report.clone(), status));
                         self.searches_since = None;
+                        self.has_had_claim = true;
                     }
                     Ok(other) => unreachable!("{other:?} opens no claim"),
                     Err(obstacle) => self.fail_over(cx, spec, obstacle),

@@ -497,3 +497,14 @@ fn a_members_deploy_warns_only_if_it_lasts() {
         assert_eq!(bench.log, [Event::StillWaiting("no".into())]);
     }
 }
+
+#[test]
+fn a_member_that_starts_beside_its_client_gets_no_warning() {
+    let mut bench = Bench::new(Members::Remote { count: 1, open_timeout: T, uses_sessions: false });
+    bench.handle(Input::Add(JOB, JobSpec::new("x".to_owned(), JobKind::Service)));
+    answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+    assert_eq!(bench.log, []);
+    bench.pass(Duration::from_secs(3));
+    answer!(bench, Call::Open(..), fails(Reason::Unavailable));
+    assert_eq!(bench.log, [Event::StillWaiting("no".into())]);
+}
