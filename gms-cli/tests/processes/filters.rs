@@ -50,7 +50,7 @@ fn a_filter_works_or_is_refused_on_every_route() {
 #[test]
 fn filters_know_the_named_services() {
     let dir = TempDir::new().unwrap();
-    let file = dir.write("gms.toml", "tag = 'http=9'\n[service.cache]\nport = 6379");
+    let file = dir.write("gms.toml", "tag = 'http=9'\n[service.cache]\nport = 6379\n[service.worker]");
     let a = Member::start_at("a", &free_addr(), &[], &["--config", &file]);
     let b = Member::start_at("b", &free_addr(), &[&a.addr], &["--tag", "service=web,port=8080"]);
     wait_one_view([&a, &b].into_iter());
@@ -61,9 +61,14 @@ fn filters_know_the_named_services() {
             "{targets}"
         );
     }
+    assert_eq!(a.get("/v1/sd?tag=service=worker"), json!([]));
     assert_eq!(a.get("/v1/members?tag=service=cache")["members"][0]["tags"]["port"], "6379");
     for flags in ["", "--serving"] {
-        eventually(&mut ask(&a, &format!("members --tag service=db {flags}")), 0, "service are cache, web");
+        eventually(
+            &mut ask(&a, &format!("members --tag service=db {flags}")),
+            0,
+            "service are cache, web, worker",
+        );
     }
 }
 

@@ -99,6 +99,9 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
         labels.insert("member".into(), member.name.clone());
         if let Some(addr) = service_target(record, &member, &filter) {
             target.targets.push(addr);
+        } else if is_named(record, &filter) {
+            // It has no port. The member's own metrics would pass for the service's.
+            return None;
         } else {
             // The others are expected to serve HTTP on the same port as this one, unless a tag names another.
             let port = record.tag(HTTP_TAG).and_then(|port| port.parse().ok()).unwrap_or(own_port);
@@ -132,9 +135,14 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
 
 /// Returns the address of the service that the `filter` names. `entry` is what it has selected of the `record`.
 fn service_target(record: &gms_core::Member, entry: &Member, filter: &[(String, String)]) -> Option<String> {
-    let is_named = named_service(&record.tags, service_in(filter)?).is_some();
+    service_in(filter)?;
     // With one service, the tag may well say where its metrics are.
-    entry.service_addr.clone().filter(|_| is_named || record.tag(HTTP_TAG).is_none())
+    entry.service_addr.clone().filter(|_| is_named(record, filter) || record.tag(HTTP_TAG).is_none())
+}
+
+/// Whether the `filter` asks for one of the member's named services.
+fn is_named(record: &gms_core::Member, filter: &[(String, String)]) -> bool {
+    service_in(filter).is_some_and(|name| named_service(&record.tags, name).is_some())
 }
 
 /// `key` with the characters that labels allow.
