@@ -227,6 +227,10 @@ pub fn entry_in(member: &Arc<Member>, pool: &[Tag]) -> Option<Arc<Member>> {
 
 /// Returns `tags` with `services` in place of the named services that they have.
 //= docs/protocol.md#fd-45
+#[cfg_attr(
+    not(any(test, feature = "runtime")),
+    expect(dead_code, reason = "only the runtime declares services")
+)]
 pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<Vec<Tag>, ServiceFault> {
     if services.len() > SERVICES_MAX {
         return Err(ServiceFault::TooMany);
