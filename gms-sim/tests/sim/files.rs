@@ -93,6 +93,15 @@ fn rare_moments_of_outages_stay_fixed() {
     in_parallel(&days, assert_holds);
 }
 
+#[test]
+#[ignore = "slow, so .ci/run runs it"]
+//= docs/protocol.md#sc-19
+fn a_request_that_waited_for_a_removed_line_is_planned_again() {
+    let name = "crontabs-139500034";
+    let day = (name.to_owned(), load(format!("regressions/days/{name}.toml")).0);
+    in_parallel(&[day], assert_holds);
+}
+
 /// Each of these days meets a timer that runs for long: a guest's, a joiner's and a handshake's.
 #[test]
 #[ignore = "slow, so .ci/run runs it"]

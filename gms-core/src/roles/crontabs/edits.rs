@@ -85,6 +85,10 @@ impl<'a> Line<'a> {
         is_swapped && one.have & another.have == 0 && (self.may_follow(other) || other.may_follow(self))
     }
 
+    fn may_start(&self) -> bool {
+        self.listing.hold == Hold::Free && self.listing.hidden_ms.is_none()
+    }
+
     /// The name without a checksum: the program, or what the user calls the job.
     fn stem(&self) -> &'a str {
         derived_stem(self.role).unwrap_or(self.role)
@@ -122,7 +126,16 @@ impl<'a> Edits<'a> {
         if waits || self.may_replace_another(&line) {
             return Some(Yield::Wait);
         }
-        versions.iter().any(|other| other.since > line.since).then_some(Yield::Plan)
+        let is_newer = |other: &Line<'_>| other.since > line.since || self.has_just_ended(other);
+        // A version that may no longer start stops mattering when its last run ends, which this request has waited for.
+        let mut retired =
+            self.removed.iter().filter(|other| !other.may_start() && other.is_swapped_with(&line));
+        (versions.iter().any(is_newer) || retired.any(is_newer)).then_some(Yield::Plan)
+    }
+
+    /// Whether this very change ends the line's run.
+    fn has_just_ended(&self, line: &Line<'_>) -> bool {
+        line.progress.running.is_some() && self.progress(line).running.is_none()
     }
 
     /// Returns the other versions of a line that matter for this slot.
@@ -142,9 +155,8 @@ impl<'a> Edits<'a> {
 
     fn swapped_with(&self, line: &Line<'a>, slot_ms: u64) -> Vec<Line<'a>> {
         let matters = |other: &Line<'_>| {
-            let may_start = other.listing.hold == Hold::Free && other.listing.hidden_ms.is_none();
             other.is_swapped_with(line)
-                && (may_start || self.has_taken(other, slot_ms) || self.may_be_working(other))
+                && (other.may_start() || self.has_taken(other, slot_ms) || self.may_be_working(other))
         };
         if line.listing.removed == 0 {
             self.removed.iter().copied().filter(matters).collect()
