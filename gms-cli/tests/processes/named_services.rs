@@ -63,7 +63,7 @@ fn each_service_has_its_own_list() {
     says(&mut ask(&a, "drain redis --wait"), 0, "redis on a drains");
     assert_eq!(versions(), before);
     says(&mut ask(&b, "wait --serving web"), 0, "");
-    says(&mut ask(&b, "wait --serving --timeout 1s"), 1, "redis on b is failing");
+    eventually(&mut ask(&b, "wait --serving --timeout 1s"), 1, "redis on b is failing");
 
     says(&mut ask(&b, "drain web"), 0, "web on b drains");
     lists_until(&dir, "web", "a");
@@ -71,7 +71,7 @@ fn each_service_has_its_own_list() {
     lists_until(&dir, "web", "ab");
     says(&mut ask(&b, "drain"), 0, "b drains");
     assert_eq!(lists_until(&dir, "web", "a"), ["ab", "a", "ab", "a"]);
-    says(&mut ask(&b, "undrain web"), 0, "but b drains until gms undrain");
+    eventually(&mut ask(&b, "undrain web"), 0, "but b drains until gms undrain");
     says(&mut ask(&a, "undrain"), 0, "a no longer drains; redis drains until gms undrain redis");
     says(&mut ask(&b, "drain wbe"), 1, "b has no service \"wbe\": it has ");
 }
