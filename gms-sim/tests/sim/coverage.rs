@@ -8,7 +8,7 @@ use gms_sim::coverage::{Exemption, Tally};
 use gms_sim::invariants::{self, PROGRESS};
 
 use crate::files::load;
-use crate::jobs::crontab;
+use crate::jobs::{crontab, owner_gets_no_connections, unnamed_line_is_edited};
 use crate::*;
 
 // The names under which invariants report. A *role* is a distributed lock.
@@ -44,7 +44,17 @@ fn every_invariant_counts_its_cases() {
     ];
     faults.extend(crontab(0, "every = '5s', on_failure = true", "").faults);
     let outcome = run(Scenario { shards: 2, ..scenario(7, 130, faults) });
-    assert_checked(&outcome, &invariants::all().iter().map(|invariant| invariant.name()).collect::<Vec<_>>());
+    // These judge only after faults that have their own scripts.
+    let scripted = [
+        ("an edit runs nothing twice", unnamed_line_is_edited(0)),
+        ("an owner that can't work gives way", owner_gets_no_connections(0)),
+    ];
+    let mut names: Vec<_> = invariants::all().iter().map(|invariant| invariant.name()).collect();
+    for (name, script) in scripted {
+        assert_checked(&run(script), &[name]);
+        names.retain(|it| *it != name);
+    }
+    assert_checked(&outcome, &names);
 }
 
 #[test]
