@@ -48,8 +48,8 @@ builds() {
     for crate in gms-{core,net,udp,quic,sentinel,sim,conformance,api,http}; do
         step 10m "builds: $crate alone" cargo check -p "$crate" --locked
     done
-    for crate in gms-* testing/gms-*; do
-        step 10m "builds: tests of ${crate#*/} alone" cargo check -p "${crate#*/}" --tests --all-features --locked
+    for crate in gms-* {crates,testing}/gms-*; do
+        step 10m "builds: tests of ${crate##*/} alone" cargo check -p "${crate##*/}" --tests --all-features --locked
     done
     step 20m "builds: tests of the core alone" \
         cargo clippy -p gms-core --no-default-features --profile test --lib --tests --locked -- -D warnings
@@ -302,7 +302,7 @@ mixed() {
 # sim_step NAME FILTER…: these tests of the simulator, at their full size. All of them would not fit one part.
 sim_step() {
     compile --profile sweep -p gms-sim --test sim
-    test_step 20m "$1" gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- \
+    test_step 20m "$1" crates/gms-sim/sim GMS_SWEEP=full "GMS_SWEEP_SECONDS=$budget" "RUST_TEST_THREADS=$(nproc)" -- \
         --include-ignored "${@:2}"
 }
 

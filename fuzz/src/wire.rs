@@ -11,7 +11,7 @@ use super::memory;
 use frames::{Assembler, HEAD_BYTES};
 
 /// The stream decoder of `gms-net`, which is pure.
-#[path = "../../gms-net/src/frames.rs"]
+#[path = "../../crates/gms-net/src/frames.rs"]
 #[allow(dead_code, reason = "only the part that reads is used here")]
 mod frames;
 

@@ -2,7 +2,7 @@
 //!
 //! Without the feature `planted`, they compile to nothing. With it, a test plants faults for its
 //! own thread, which runs a whole simulated cluster. This is the only hidden state in the pure
-//! core, so `gms-core/tests/tidy.rs` exempts this file. `gms-sim/tests/sim/planted/cases.rs` lists
+//! core, so `gms-core/tests/tidy.rs` exempts this file. `crates/gms-sim/tests/sim/planted/cases.rs` lists
 //! what catches each fault.
 //!
 //! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.

@@ -113,7 +113,7 @@ fn only_the_codec_sees_bytes_and_only_programs_see_json() {
         .flat_map(|file| code_hits(&file, &["bincode"]));
     let json = product_files()
         .filter(|file| {
-            !["gms-api/", "gms-http/", "gms-cli/", "gms-bench/", "testing/gms-trials/"]
+            !["crates/gms-api/", "crates/gms-http/", "gms-cli/", "gms-bench/", "testing/gms-trials/"]
                 .iter()
                 .any(|it| file.name.starts_with(it))
         })

@@ -1,6 +1,6 @@
 //! The transports that the benchmarks can measure. To measure your own, add it to [`known`].
 
-#[path = "../../../gms-conformance/examples/tcp/transport.rs"]
+#[path = "../../../crates/gms-conformance/examples/tcp/transport.rs"]
 mod tcp;
 
 use gms_bench::harness::{Carrier, Factory, Failure};

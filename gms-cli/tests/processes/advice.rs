@@ -28,7 +28,7 @@ fn every_problem_is_listed_documented_and_mended() {
         "health/services.rs",
         "convert/replicas.rs",
     ]
-    .map(|it| read(format!("gms-api/src/{it}")))
+    .map(|it| read(format!("crates/gms-api/src/{it}")))
     .concat();
     let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
     // A note is no problem.

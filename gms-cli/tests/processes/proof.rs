@@ -1,7 +1,7 @@
 //! A takeover must wait unless a closed connection proves that the job's owner has died. A proxy prevents that
 //! proof. These tests check what `gms why` and `gms doctor` say about it.
 
-#[path = "../../../gms-conformance/src/proxy.rs"]
+#[path = "../../../crates/gms-conformance/src/proxy.rs"]
 mod proxy;
 
 use tokio::runtime::Runtime;

@@ -62,7 +62,7 @@ fn the_guides_diagrams_are_current() {
 
 /// Runs a scenario file of the simulator's own tests.
 fn stored(name: &str) -> (i32, String, String) {
-    let file = format!("{}/../gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"));
+    let file = format!("{}/../crates/gms-sim/tests/{name}", env!("CARGO_MANIFEST_DIR"));
     streams(&mut gms(&["simulate", "--scenario", &file]))
 }
 

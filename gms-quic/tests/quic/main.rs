@@ -11,7 +11,7 @@ mod own_certificates;
 mod paths;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod priority;
-#[path = "../../../gms-conformance/tests/support/processes.rs"]
+#[path = "../../../crates/gms-conformance/tests/support/processes.rs"]
 mod processes;
 mod renewal;
 mod support;

@@ -16,7 +16,7 @@ mod lost_syn;
 mod members;
 mod probes;
 #[cfg(unix)]
-#[path = "../../../gms-conformance/tests/support/processes.rs"]
+#[path = "../../../crates/gms-conformance/tests/support/processes.rs"]
 mod processes;
 #[cfg(target_os = "linux")]
 mod replay;
