@@ -5,7 +5,7 @@
 
 use rcgen::KeyPair;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::kx_group;
+use rustls::crypto::aws_lc_rs::kx_group;
 
 /// Returns the cryptography for connections between members. Every release offers X25519 first.
 //= docs/protocol.md#wr-6

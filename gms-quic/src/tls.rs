@@ -97,7 +97,7 @@ impl Keys {
     }
 
     pub(crate) fn endpoint_config(&self) -> EndpointConfig {
-        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &self.reset);
+        let key = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, &self.reset);
         let ids = self.ids;
         let mut config = EndpointConfig::new(Arc::new(key));
         // Keep QUIC's fixed bit set, because it distinguishes our packets from those of the plain

@@ -3,7 +3,7 @@
 //! A fixed notice would keep short-lived certificates in alarm for their whole life. So warnings start
 //! when a tenth of the lifetime is left, but at most a week ahead.
 
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 const DAY: u64 = 24 * 60 * 60;

@@ -67,11 +67,10 @@ impl Endpoint {
         }
         // The process's default provider may be another one, or ambiguous, which would panic.
         // With `gms_x509::provider`, every client would have to compile a parser of certificates.
-        #[allow(deprecated, reason = "ring lacks only post-quantum algorithms")]
-        let provider = crypto::ring::default_provider();
+        let provider = crypto::aws_lc_rs::default_provider();
         let config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions");
+            .expect("aws-lc-rs supports the default versions");
         self.tls = Some(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into());
         // The pooled connections were verified against the previous CA.
         self.pool = Pool::default();
