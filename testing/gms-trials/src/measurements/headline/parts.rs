@@ -58,8 +58,15 @@ const QUICK_SCALE: &str = "--members 10 --kills 1 --member-timeout 2s --idle-for
 
 const fn network(name: &'static str, command: &'static str) -> Part {
     let (full, quick) = ("--members 30", "--members 10");
-    // The page gives the usual advice once, at its top. Advice to take QUIC would still appear.
-    let omitted = &["**Take UDP"];
+    let omitted = &[
+        // The page gives the usual advice once, at its top. Advice to take QUIC would still appear.
+        "**Take UDP",
+        // The parts `cost` and `scale` publish idle costs.
+        "| an idle ",
+        // The report warns if the router falls behind, or time runs out.
+        "| measured round trip",
+        "| kills, lost hosts",
+    ];
     Part { name, page: "transports", command, full, quick, chart: Some("transports"), omitted }
 }
 
@@ -75,7 +82,8 @@ pub(super) const PUBLISHED: &[Part] = &[
         full: "",
         quick: "",
         chart: Some(THROUGHPUT_CHART),
-        omitted: &[],
+        // The part `detection` publishes the times among ten. The shares follow from the table.
+        omitted: &["| kill to removal   | 10 ", "| freeze to ", "The bare loop only"],
     },
     Part {
         name: "detection",
@@ -141,7 +149,8 @@ pub(super) const PUBLISHED: &[Part] = &[
             --clusters 4 --other-clusters 4 --for 40s",
         quick: "--systems local --conditions pauses --clusters 1 --for 2s",
         chart: Some("accuracy"),
-        omitted: &[],
+        // The page shows only the rows that cover both conditions.
+        omitted: &["| 20 % loss |", "| one-way faults |", "condition"],
     },
 ];
 
