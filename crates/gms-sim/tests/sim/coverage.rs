@@ -107,13 +107,3 @@ fn pardoned_failures_show_in_the_summary() {
         assert!(summary.ends_with(&reason.to_string()) && !summary.contains("held"), "{summary}");
     }
 }
-
-#[test]
-fn the_reference_names_every_invariant_and_exemption() {
-    let page = include_str!("../../../../docs/reference/simulator.md");
-    let source = include_str!("../../src/coverage/exemption.rs");
-    let exemptions = source.split("to_string = \"").skip(1).filter_map(|rest| rest.split('"').next());
-    for text in invariants::all().iter().map(|invariant| invariant.name()).chain(exemptions) {
-        assert!(page.contains(text), "{text}");
-    }
-}

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use gms_core::config::CrashDetection;
 use gms_sim::{Fault, Report, Scenario, Transport, run};
+use strum::VariantNames as _;
 
 use crate::sweep::{in_parallel, sample, short_or_full};
 
@@ -189,4 +190,13 @@ fn a_retired_wire_limit_is_raised() {
     }
     // No release had these versions.
     assert!(read(0).is_err() && read(5).is_err());
+}
+
+#[test]
+fn the_reference_names_every_fault() {
+    let page = include_str!("../../../../docs/reference/simulator.md");
+    let (_, faults) = page.split_once("\n### Faults\n").unwrap();
+    for name in Fault::VARIANTS {
+        assert!(faults.contains(&format!("`{name}`")), "{name}");
+    }
 }
