@@ -9,7 +9,6 @@ use rcgen::{
 use thiserror::Error;
 use time::OffsetDateTime;
 
-use crate::curves;
 use crate::naming::certificate_name;
 
 /// New certificates are backdated this much, so that machines with slow clocks accept them.
@@ -96,7 +95,7 @@ pub fn authority(name: &str, validity: Validity) -> Result<Pem, CertsError> {
     let mut params = params(name, validity, Vec::new())?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let key = curves::new_key().map_err(|error| refused(&error))?;
+    let key = new_key().map_err(|error| refused(&error))?;
     let cert = params.self_signed(&key).map_err(|error| refused(&error))?;
     Ok(Pem { cert: cert.pem(), key: key.serialize_pem() })
 }
@@ -134,9 +133,17 @@ pub fn member_with_hosts(
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
-    let key = curves::new_key().map_err(|error| refused(&error))?;
+    let key = new_key().map_err(|error| refused(&error))?;
     let cert = params.signed_by(&key, &issuer).map_err(|error| refused(&error))?;
     Ok(Pem { cert: cert.pem(), key: key.serialize_pem() })
+}
+
+/// Generates the private key for a certificate.
+///
+/// rcgen's default, P-384, would make the signatures of each handshake several times as costly. A
+/// signature only has to hold while its certificate is valid, and P-256 is enough for that.
+pub(crate) fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 fn params(name: &str, validity: Validity, names: Vec<String>) -> Result<CertificateParams, CertsError> {

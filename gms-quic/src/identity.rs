@@ -13,7 +13,7 @@ use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::curves;
+use crate::certs;
 use crate::dates;
 use crate::expiry::CertificateInfo;
 use crate::files;
@@ -95,7 +95,7 @@ impl Identity {
 fn self_signed(cluster: &str) -> Result<Material, TlsError> {
     let failed = |error: rcgen::Error| TlsError::Library(error.to_string());
     let name = naming::certificate_name(cluster);
-    let key = curves::new_key().map_err(failed)?;
+    let key = certs::new_key().map_err(failed)?;
     let params = rcgen::CertificateParams::new([name]).map_err(failed)?;
     let cert = params.self_signed(&key).map_err(failed)?;
     Ok(Material {

@@ -19,9 +19,6 @@
 //! With [`Identity::Files`], both sides must present a certificate from a trusted CA that has the cluster's name
 //! ([`certificate_name`]). A second thread rereads those files when they change.
 //!
-//! **Your own TLS.** This crate turns on rustls's feature `ring`. If you also use its default, `aws-lc-rs`,
-//! call `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
-//!
 //! # How it works
 //!
 //! Two members share one long-lived connection, their *link*. Heartbeats and other small messages
@@ -62,7 +59,6 @@ mod check;
 mod close_code;
 mod congestion;
 mod connections;
-mod curves;
 mod end;
 mod error;
 mod error_queue;

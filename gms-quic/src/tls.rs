@@ -17,7 +17,6 @@ use rustls::crypto::CryptoProvider;
 use rustls::version::TLS13;
 
 use crate::congestion;
-use crate::curves;
 use crate::expiry::CertificateInfo;
 use crate::identity::{Identity, Material};
 use crate::limits::{
@@ -116,7 +115,7 @@ pub(crate) fn prepare(
     idle: Duration,
     before: Option<&Credentials>,
 ) -> Result<(Tls, Keys), TlsError> {
-    let provider = Arc::new(curves::provider());
+    let provider = Arc::new(gms_x509::provider());
     let material = identity.load(cluster, &provider, before)?;
     for note in &material.notes {
         tracing::warn!(target: "gms::quic", "{note}");
@@ -246,12 +245,13 @@ fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
 
 #[cfg(test)]
 mod tests {
+    use rustls::crypto::aws_lc_rs::kx_group;
     use rustls::{ClientConnection, Connection, HandshakeKind, NamedGroup, ServerConnection};
 
     use super::*;
 
-    /// Returns the client, after one round trip.
-    fn greet(client: CryptoProvider, server: CryptoProvider) -> Connection {
+    /// Runs a handshake. Returns how it went, and its key exchange.
+    fn shake_hands(client: CryptoProvider, server: CryptoProvider) -> (HandshakeKind, NamedGroup) {
         let (client, server) = (Arc::new(client), Arc::new(server));
         let material = Identity::SelfSigned.load("shop", &server, None).unwrap();
         let client = client_config(&material, naming::link_protocol("shop"), &client).unwrap();
@@ -259,9 +259,12 @@ mod tests {
         let name = naming::certificate_name("shop").try_into().unwrap();
         let mut client = Connection::from(ClientConnection::new(Arc::new(client), name).unwrap());
         let mut server = Connection::from(ServerConnection::new(Arc::new(server)).unwrap());
-        deliver(&mut client, &mut server);
-        deliver(&mut server, &mut client);
-        client
+        for _round_trip in 0..2 {
+            deliver(&mut client, &mut server);
+            deliver(&mut server, &mut client);
+        }
+        assert!(!client.is_handshaking());
+        (client.handshake_kind().unwrap(), client.negotiated_key_exchange_group().unwrap().name())
     }
 
     fn deliver(from: &mut Connection, to: &mut Connection) {
@@ -275,15 +278,25 @@ mod tests {
 
     //= docs/protocol.md#wr-6
     #[test]
-    fn a_handshake_takes_one_round_trip_with_x25519() {
-        let client = greet(curves::provider(), curves::provider());
-        assert_eq!(client.handshake_kind(), Some(HandshakeKind::Full));
-        assert_eq!(client.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519);
+    fn a_post_quantum_handshake_takes_one_round_trip() {
+        let agreed = shake_hands(gms_x509::provider(), gms_x509::provider());
+        assert_eq!(agreed, (HandshakeKind::Full, NamedGroup::X25519MLKEM768));
+    }
+
+    //= docs/protocol.md#wr-6
+    #[test]
+    fn the_last_release_agrees_on_x25519() {
+        let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
+        let old = CryptoProvider { kx_groups, ..gms_x509::provider() };
+        let dialled_by_old = shake_hands(old.clone(), gms_x509::provider());
+        assert_eq!(dialled_by_old, (HandshakeKind::Full, NamedGroup::X25519));
+        let dialled_by_new = shake_hands(gms_x509::provider(), old);
+        assert_eq!(dialled_by_new, (HandshakeKind::FullWithHelloRetryRequest, NamedGroup::X25519));
     }
 
     #[test]
     fn a_throwaway_key_uses_the_curve_p256() {
-        let material = Identity::SelfSigned.load("shop", &Arc::new(curves::provider()), None).unwrap();
+        let material = Identity::SelfSigned.load("shop", &Arc::new(gms_x509::provider()), None).unwrap();
         let key = rcgen::KeyPair::try_from(&material.key).unwrap();
         assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     }

@@ -54,10 +54,13 @@ fn scan(at: SocketAddr) {
     }
 }
 
-/// Sends each packet from another address.
-fn send_as_strangers(at: SocketAddr, packets: impl IntoIterator<Item = Vec<u8>>) {
-    for (i, packet) in (0..).zip(packets) {
-        stranger(i).send_to(&packet, at).unwrap();
+/// Sends each group of packets from another address.
+fn send_as_strangers(at: SocketAddr, groups: impl IntoIterator<Item = Vec<Vec<u8>>>) {
+    for (i, packets) in (0..).zip(groups) {
+        let socket = stranger(i);
+        for packet in packets {
+            socket.send_to(&packet, at).unwrap();
+        }
     }
 }
 
@@ -85,7 +88,7 @@ async fn wrong_certificates(at: SocketAddr, ca: &Pem) {
 async fn floods_change_no_view_and_take_bounded_memory() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
     let config = raw_client(None, &ca.cert);
-    let packets: Vec<_> = (0..1000).map(|_| initial(([127, 0, 0, 1], 1).into(), &config)).collect();
+    let packets: Vec<_> = (0..1000).map(|i| initial(i, ([127, 0, 0, 1], 1).into(), &config)).collect();
     // Only here: what is counted is slow.
     let _counting = dhat::Profiler::builder().testing().build();
     let (one, mut events, at) = member(dir.path(), &ca, "m1", None).await;
@@ -96,7 +99,7 @@ async fn floods_change_no_view_and_take_bounded_memory() {
     let before = dhat::HeapStats::get();
     let attacks = tokio::task::spawn_blocking(move || {
         scan(at);
-        send_as_strangers(at, random_packets(11));
+        send_as_strangers(at, random_packets(11).map(|packet| vec![packet]));
         // First packets of handshakes that never go on.
         send_as_strangers(at, packets);
     });

@@ -21,9 +21,7 @@
 //!
 //! # Effects on your program
 //!
-//! The client turns on rustls's feature `ring`. If you also use `aws-lc-rs`, its default, call
-//! `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
-//! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
+//! The crate turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
 
 mod candidates;
 mod certificates;

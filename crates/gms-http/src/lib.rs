@@ -17,9 +17,7 @@
 //!
 //! # Effects on your program
 //!
-//! This crate turns on rustls's feature `ring`. If you also use `aws-lc-rs`, its default, call
-//! `CryptoProvider::install_default` before you build a TLS configuration, or rustls panics.
-//! The crate also turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
+//! The crate turns on serde_json's `preserve_order`, so a `Map` no longer sorts its keys.
 
 mod app;
 mod archive;

@@ -91,7 +91,7 @@ impl Identity {
         // The process's default provider may be another one, or ambiguous, which would panic.
         let config = ServerConfig::builder_with_provider(Arc::new(gms_x509::provider()))
             .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions");
+            .expect("aws-lc-rs supports the default versions");
         // A shared configuration would let clients resume sessions, without checking the certificate.
         Arc::new(config.with_no_client_auth().with_cert_resolver(resolver)).into()
     }

@@ -26,7 +26,10 @@ async fn a_thousand_half_done_handshakes_leave_room_for_one_that_is_finished() {
     let (transport, one) = (open().await, open().await);
     let config = raw_client(None, &authority().cert);
     for i in 0..1000_u16 {
-        stranger(i).send_to(&initial(addr(&transport), &config), addr(&transport)).unwrap();
+        let socket = stranger(i);
+        for packet in initial(i, addr(&transport), &config) {
+            socket.send_to(&packet, addr(&transport)).unwrap();
+        }
     }
     works_with(&one, &transport).await;
     let stats = transport.stats();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use gms_core::transport::{Destination, Incoming, Misfit, Transport};
+use gms_core::transport::{Destination, Incoming, Misfit, ProbeReply, Transport};
 use tokio::net::UdpSocket;
 
 use crate::support::*;
@@ -31,6 +31,51 @@ async fn nat(server: SocketAddr) -> (SocketAddr, Arc<AtomicUsize>) {
         }
     });
     found
+}
+
+/// Starts a path to `server` for one client, and returns its address. It has an MTU of 1280, and loses
+/// the packet with the number `lost`, counting both directions.
+async fn narrow_path(server: SocketAddr, lost: usize) -> SocketAddr {
+    // What is left beside the headers of IPv6 and UDP.
+    const PAYLOAD_MAX: usize = 1280 - 48;
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let at = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut packet = [0; 2048];
+        let mut client = server;
+        for number in 0_usize.. {
+            let (length, from) = socket.recv_from(&mut packet).await.unwrap();
+            if from != server {
+                client = from;
+            }
+            let to = if from == server { client } else { server };
+            if number != lost && length <= PAYLOAD_MAX {
+                socket.send_to(&packet[..length], to).await.unwrap();
+            }
+        }
+    });
+    at
+}
+
+//= docs/protocol.md#wr-6
+#[gms_lab::test]
+async fn handshakes_survive_a_loss_on_a_narrow_path() {
+    let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
+    // These cover the ClientHello, the server's reply and the client's certificate.
+    for lost in 0..8 {
+        let one = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
+        let two = open_certified(dir.path(), &ca, CLUSTER, CLUSTER).await;
+        let at = narrow_path(addr(&two), lost).await;
+        let answer = async {
+            let Incoming::Check { handle, .. } = receive_one(&two).await else { panic!() };
+            two.answer_check(handle, "alive".into()).await;
+        };
+        let (reply, ()) = tokio::join!(one.probe(at, "?".into(), LONG), answer);
+        assert_eq!(reply, ProbeReply::Answer("alive".into()), "without packet {lost}");
+        let at = narrow_path(addr(&two), lost).await;
+        in_time(one.send_frame(Destination::Address(at), "hello".into(), LONG)).await.unwrap();
+        assert_eq!(bytes(&receive_one(&two).await), "hello", "without packet {lost}");
+    }
 }
 
 //= docs/protocol.md#wr-6

@@ -132,17 +132,26 @@ pub fn raw_client(files: Option<&TlsFiles>, ca: &str) -> quinn::ClientConfig {
     quinn::ClientConfig::new(std::sync::Arc::new(config))
 }
 
-/// The first packet of a handshake that nobody has seen before.
+/// The first packets of a handshake that nobody has seen before.
+///
+/// A ClientHello takes two, and only a whole one makes the server compute keys. But a half also takes
+/// a place, so those of odd `number`s lack their second packet.
 #[allow(clippy::disallowed_methods, reason = "what quinn is asked with, and nothing of the protocol")]
-pub fn initial(to: SocketAddr, config: &quinn::ClientConfig) -> Vec<u8> {
+pub fn initial(number: u16, to: SocketAddr, config: &quinn::ClientConfig) -> Vec<Vec<u8>> {
     let (now, endpoint) = (std::time::Instant::now(), quinn::EndpointConfig::default());
     let mut endpoint = quinn_proto::Endpoint::new(endpoint.into(), None, false, None);
     let server = gms_quic::certificate_name(CLUSTER);
     let (_, mut connection) = endpoint.connect(now, config.clone(), to, &server).unwrap();
-    let mut packet = Vec::new();
-    let transmit = connection.poll_transmit(now, 1, &mut packet).unwrap();
-    packet.truncate(transmit.size);
-    packet
+    let next_packet = || {
+        let mut packet = Vec::new();
+        let transmit = connection.poll_transmit(now, 1, &mut packet)?;
+        packet.truncate(transmit.size);
+        Some(packet)
+    };
+    let mut packets: Vec<_> = std::iter::from_fn(next_packet).collect();
+    assert_eq!(packets.len(), 2);
+    packets.truncate(if number.is_multiple_of(2) { 2 } else { 1 });
+    packets
 }
 
 /// 2000 packets of random bytes. Every other one looks like the first packet of a handshake.
