@@ -44,6 +44,10 @@ pub(crate) async fn probe(
     };
     let socket = Arc::new(socket);
     let has_tcp = shared.has_open_tcp(to);
+    // A joiner's test needs no errors, so it is spared the round trip that saving them costs.
+    if !has_tcp && shared.members.contains(to) {
+        socket.save_errors();
+    }
     let first_fault = Arc::clone(&socket).first_fault();
     // A closed port refuses every TCP connection, but only some datagrams get an ICMP error.
     let mut fault = pin!(async { if has_tcp { tcp::check(&shared, to).await } else { first_fault.await } });

@@ -67,6 +67,10 @@ impl Members {
         turnover
     }
 
+    pub(crate) fn contains(&self, at: SocketAddr) -> bool {
+        self.table().member_at(at).is_some()
+    }
+
     pub(crate) fn has_open_tcp(&self, at: SocketAddr) -> bool {
         self.table().known.get(&at).is_some_and(|known| known.has_open_tcp)
     }

@@ -9,7 +9,7 @@ use std::future::Future;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use gms_core::clock;
@@ -195,6 +195,20 @@ impl AsyncUdpSocket for SharedSocket {
 pub(crate) struct CheckSocket {
     io: Arc<UdpSocket>,
     fault: watch::Sender<Option<Fault>>,
+    hello: Mutex<Hello>,
+}
+
+/// What a check's socket does with the two packets of its ClientHello.
+#[derive(Debug)]
+enum Hello {
+    /// The first will leave, and the second will wait.
+    BeforeFirst,
+    /// The next packet will wait.
+    BeforeSecond,
+    /// This packet waits until the peer is heard. Later ones, which repeat lost data, pass it.
+    Holding(Vec<u8>),
+    /// Nothing waits.
+    Free,
 }
 
 impl CheckSocket {
@@ -208,7 +222,55 @@ impl CheckSocket {
         }
         socket.connect(to)?;
         socket.set_nonblocking(true)?;
-        Ok(Self { io: Arc::new(UdpSocket::from_std(socket)?), fault: watch::Sender::new(None) })
+        let io = Arc::new(UdpSocket::from_std(socket)?);
+        Ok(Self { io, fault: watch::Sender::new(None), hello: Mutex::new(Hello::Free) })
+    }
+
+    /// Makes the second packet wait until the peer has acknowledged the first.
+    ///
+    /// A closed port would answer both with an ICMP error, and its host sends only a few of those.
+    //= docs/protocol.md#wr-33
+    pub(crate) fn save_errors(&self) {
+        *self.hello() = Hello::BeforeFirst;
+    }
+
+    /// Keeps `packet` if it has to wait, and returns whether it does.
+    fn hold(&self, packet: &[u8]) -> bool {
+        let mut hello = self.hello();
+        match *hello {
+            Hello::BeforeFirst => *hello = Hello::BeforeSecond,
+            Hello::BeforeSecond => {
+                *hello = Hello::Holding(packet.to_vec());
+                return true;
+            }
+            Hello::Holding(_) | Hello::Free => {}
+        }
+        false
+    }
+
+    /// Sends the packet that has waited for the peer.
+    fn release(&self) {
+        let hello = std::mem::replace(&mut *self.hello(), Hello::Free);
+        if let Hello::Holding(packet) = hello {
+            // If this is lost, quinn repeats it.
+            let _ = self.send(&packet);
+        }
+    }
+
+    fn hello(&self) -> MutexGuard<'_, Hello> {
+        self.hello.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Fails only if the socket is full. Any other error is the check's result.
+    fn send(&self, packet: &[u8]) -> io::Result<()> {
+        match self.io.try_send(packet) {
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(e),
+            Err(error) => {
+                self.note(&error);
+                Ok(())
+            }
+            Ok(_) => Ok(()),
+        }
     }
 
     /// Waits for the socket's first error. An error wakes neither readers nor writers, so quinn
@@ -260,14 +322,10 @@ impl AsyncUdpSocket for CheckSocket {
             // and could not confirm that the port is closed.
             return Ok(());
         }
-        match self.io.try_send(transmit.contents) {
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(e),
-            Err(error) => {
-                self.note(&error);
-                Ok(())
-            }
-            Ok(_) => Ok(()),
+        if self.hold(transmit.contents) {
+            return Ok(());
         }
+        self.send(transmit.contents)
     }
 
     fn poll_recv(
@@ -283,6 +341,7 @@ impl AsyncUdpSocket for CheckSocket {
             ready!(self.io.poll_recv_ready(cx))?;
             match self.io.try_recv(buffer) {
                 Ok(length) => {
+                    self.release();
                     let addr = self.io.peer_addr()?;
                     *meta = RecvMeta { addr, len: length, stride: length, ..RecvMeta::default() };
                     return Poll::Ready(Ok(1));
@@ -324,6 +383,29 @@ mod tests {
         let socket = Arc::new(CheckSocket::connect(dead, dead).unwrap());
         socket.io.send(b"is anybody there?").await.unwrap();
         assert_eq!(socket.first_fault().await, Fault::Refused);
+    }
+
+    //= docs/protocol.md#wr-33
+    #[tokio::test]
+    async fn the_second_packet_waits_for_the_peer() {
+        let peer = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let destination = peer.local_addr().unwrap();
+        let socket = CheckSocket::connect(SocketAddr::new(destination.ip(), 0), destination).unwrap();
+        socket.save_errors();
+        socket.io.writable().await.unwrap();
+        for contents in [b"1", b"2", b"3"] {
+            let transmit = Transmit { destination, ecn: None, contents, segment_size: None, src_ip: None };
+            socket.try_send(&transmit).unwrap();
+        }
+        peer.send_to(b"ack", socket.local_addr().unwrap()).await.unwrap();
+        let (mut bytes, mut meta) = ([0; 8], [RecvMeta::default()]);
+        let mut bufs = [IoSliceMut::new(&mut bytes)];
+        std::future::poll_fn(|cx| socket.poll_recv(cx, &mut bufs, &mut meta)).await.unwrap();
+        for expected in [b"1", b"3", b"2"] {
+            let mut packet = [0];
+            peer.recv(&mut packet).await.unwrap();
+            assert_eq!(&packet, expected);
+        }
     }
 
     #[tokio::test]

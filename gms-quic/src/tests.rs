@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_conformance::tools::{LONG, addr, datagram, in_time, until};
+use gms_conformance::tools::{LONG, addr, datagram, in_time, receive_one, until};
 use gms_core::clock;
 use gms_core::config::Timing;
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
@@ -151,6 +151,19 @@ async fn a_hushed_address_gets_only_checks() {
         reply = one.probe(at, "?".into(), LONG) => panic!("{reply:?}"),
     }
     assert!(clock::now().since(began) >= HUSH_MAX);
+}
+
+//= docs/protocol.md#wr-33
+#[gms_lab::test]
+async fn a_check_that_saves_errors_is_answered() {
+    let (one, two) = (open().await, open().await);
+    one.note_view(&view(Some((2, addr(&two)))));
+    let answer = async {
+        let Incoming::Check { handle, .. } = receive_one(&two).await else { panic!() };
+        two.answer_check(handle, "alive".into()).await;
+    };
+    let (reply, ()) = tokio::join!(one.probe(addr(&two), "?".into(), LONG), answer);
+    assert_eq!(reply, ProbeReply::Answer("alive".into()));
 }
 
 /// A listener with a full queue drops the first SYN, and Linux sends its second after a second.
