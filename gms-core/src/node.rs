@@ -595,6 +595,7 @@ impl Node {
             self.rng.u64(..),
         );
         member.admission.members_max = self.members_max;
+        member.admission.needs_handshakes = self.needs_handshakes;
         member.early_warning = EarlyWarning::new(self.is_followed, self.needs_handshakes);
         member.inherited = InheritedSnapshot::new(self.last_snapshot.take());
         if let Some(until) = self

@@ -52,6 +52,8 @@ const BURST: usize = 16;
 const MEMBERS_PER_DELAY_STEP: usize = 64;
 /// In a small cluster, the first batching delay of a series is T/20 divided by this.
 const FIRST_DELAY_DIVISOR: u32 = 16;
+/// Where peers cost handshakes, the shortened delays lead only to views of up to this many members.
+const QUICK_VIEW_MAX: usize = 12;
 /// Joiners remembered by a member that is not the coordinator.
 const WAITING_MAX: usize = 64;
 /// How many reported rejections are remembered, to suppress duplicate events.
@@ -120,6 +122,8 @@ pub(crate) struct Admission {
     last_batch: Option<(Timestamp, Duration)>,
     /// The size at which the cluster takes only seeds.
     pub(crate) members_max: usize,
+    /// Whether two members must shake hands before they can exchange heartbeats.
+    pub(crate) needs_handshakes: bool,
 }
 
 impl Admission {
@@ -133,6 +137,7 @@ impl Admission {
             batch_until: None,
             last_batch: None,
             members_max: usize::MAX,
+            needs_handshakes: false,
         }
     }
 
@@ -281,6 +286,7 @@ impl Admission {
                 self.queue.push(candidate);
             }
         }
+        self.spare_handshakes(facts);
     }
 
     /// Whether no joiner is ready for a view.
@@ -302,6 +308,20 @@ impl Admission {
         match self.last_batch {
             Some((at, delay)) if facts.now.since(at) < timing.member_timeout / 4 => full.min(delay * 2),
             _ => full / FIRST_DELAY_DIVISOR,
+        }
+    }
+
+    /// Restores the full batching delay if the next view would connect many pairs.
+    ///
+    /// In a small view, all members connect to each other. A crowd soon outgrows it, and then needs
+    /// few of those connections. With a longer delay, it skips that view.
+    //= docs/protocol.md#st-11
+    fn spare_handshakes(&mut self, facts: &Facts) {
+        let Some((admitted_at, _)) = self.last_batch else { return };
+        let until = admitted_at + facts.timing().request_interval();
+        let is_costly = self.needs_handshakes && facts.view.len() + self.queue.len() > QUICK_VIEW_MAX;
+        if is_costly && until > facts.now {
+            self.batch_until = self.batch_until.max(Some(until));
         }
     }
 
@@ -360,6 +380,7 @@ impl Admission {
         let mut candidate = QueuedJoiner::new(facts.now, &join);
         candidate.follow_view(facts, &mut self.rng, out);
         self.queue.push(candidate);
+        self.spare_handshakes(facts);
         //= docs/protocol.md#st-11
         if self.queue.len() >= BURST {
             // Wait for the rest of the burst. In a small cluster, every member contacts every other

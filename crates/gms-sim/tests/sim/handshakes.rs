@@ -93,6 +93,35 @@ fn a_mass_start_costs_nobody_its_place() {
     }
 }
 
+/// Starts the other members one by one, `gap` apart. Returns how many handshakes that takes.
+fn handshakes_of_a_crowd(mut world: World, gap: Duration) -> usize {
+    let before = world.handshakes();
+    for host in 3..MEMBERS {
+        start(&mut world, host..host + 1);
+        world.pass(gap);
+    }
+    world.wait(T, |world| world.is_whole(MEMBERS));
+    world.pass(SECOND);
+    world.handshakes() - before
+}
+
+#[test]
+//= docs/protocol.md#st-11
+fn a_crowd_skips_views_that_connect_all_pairs() {
+    let cpu = CPU / 8;
+    for gap in sample([10, 5, 15].map(Duration::from_millis)) {
+        // These seeds have started without knowing that peers cost handshakes.
+        let mut unaware = empty(scenario(1));
+        start(&mut unaware, 0..3);
+        unaware.wait(T * 4, |world| world.is_whole(3));
+        unaware.charge_handshakes(cpu);
+        let hasty = handshakes_of_a_crowd(unaware, gap);
+        let patient = handshakes_of_a_crowd(seeds(1, cpu), gap);
+        assert!(patient < hasty * 9 / 10, "{patient} handshakes against {hasty}, {gap:?} apart");
+        assert!(patient < 8 * MEMBERS, "{patient} handshakes, {gap:?} apart");
+    }
+}
+
 #[test]
 fn unconnected_peers_delay_no_removal() {
     let crash = (|host| Fault::Crash { host }) as fn(Host) -> Fault;

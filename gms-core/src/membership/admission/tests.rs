@@ -570,6 +570,31 @@ fn a_small_cluster_waits_longer_while_joiners_keep_coming() {
 
 //= docs/protocol.md#st-11
 #[test]
+fn handshakes_end_the_short_wait_at_twelve() {
+    // The next view would have six members, and these others.
+    for (needs_handshakes, others, gathering) in [(true, 6, 4), (true, 7, 50), (false, 7, 4)] {
+        for is_queued_early in [false, true] {
+            let mut world = World::new(view_with(4, 3, timing()));
+            world.admission.needs_handshakes = needs_handshakes;
+            world.proved(0, &member(7), ProbeOutcome::Ok);
+            if !is_queued_early {
+                world.install(0, &[member(7)], &[]);
+            }
+            world.proved(0, &member(8), ProbeOutcome::Ok);
+            for n in 0..others {
+                world.join(0, &one_of_many(n));
+            }
+            if is_queued_early {
+                world.install(0, &[member(7)], &[]);
+            }
+            assert_eq!(world.joiners(gathering - 1), [], "with {others} others");
+            assert_eq!(world.joiners(gathering), [id(8)], "with {others} others");
+        }
+    }
+}
+
+//= docs/protocol.md#st-11
+#[test]
 fn a_crowd_gathers_while_it_grows() {
     for (others, last_at, admitted_at) in [(15, 0, 100), (15, 300, 400), (40, 450, 500)] {
         let mut world = World::new(view_of(3));
