@@ -116,19 +116,29 @@ pub(crate) fn events(on: Host) -> Vec<Event> {
     LOG.with_borrow(|log| log.events.iter().filter(|(host, _)| *host == on).map(|it| it.1.clone()).collect())
 }
 
-/// Counts the events on a host whose variant is called `name`.
-pub(crate) fn told(on: Host, name: &str) -> usize {
-    events(on).iter().filter(|event| name_of(event) == name).count()
+/// Counts the events of all hosts that pass `test`.
+pub(crate) fn count_events(test: impl Fn(Host, &Event) -> bool) -> usize {
+    LOG.with_borrow(|log| log.events.iter().filter(|(host, event)| test(*host, event)).count())
+}
+
+/// Counts a host's events of these variants, as in `told!(0, Isolated | Excluded)`. A variant that
+/// does not exist is a compiler error.
+macro_rules! told {
+    ($on:expr, $($variant:ident)|+) => {
+        $crate::cluster::count_events(|host, event| {
+            host == $on && matches!(event, $(gms_core::Event::$variant { .. })|+)
+        })
+    };
 }
 
 /// Like `told`, for all hosts together.
-pub(crate) fn all_told(name: &str) -> usize {
-    LOG.with_borrow(|log| log.events.iter().filter(|(_, event)| name_of(event) == name).count())
+macro_rules! all_told {
+    ($($variant:ident)|+) => {
+        $crate::cluster::count_events(|_, event| matches!(event, $(gms_core::Event::$variant { .. })|+))
+    };
 }
 
-fn name_of(event: &Event) -> String {
-    format!("{event:?}").split([' ', '(']).next().unwrap_or_default().to_owned()
-}
+pub(crate) use {all_told, told};
 
 pub(crate) fn stop_reason(on: Host) -> Option<StopReason> {
     events(on).pop().and_then(|event| if let Event::Stopped { reason } = event { Some(reason) } else { None })
@@ -243,4 +253,9 @@ fn describe(world: &World) -> String {
         write!(text, "\nm{host} {:?} in {view:?}: {last:?}", process.node().state()).expect("it is a string");
     }
     text
+}
+
+/// The name of an event's variant, for a failure's message.
+fn name_of(event: &Event) -> String {
+    format!("{event:?}").split([' ', '(']).next().unwrap_or_default().to_owned()
 }

@@ -41,7 +41,7 @@ fn start(world: &mut World, hosts: Range<Host>) {
 
 /// Counts how often a member lost the majority or saw a suspicion.
 fn troubles(members: usize) -> usize {
-    (0..members).map(|host| told(host, "Isolated") + told(host, "MemberSuspected")).sum()
+    (0..members).map(|host| told!(host, Isolated) + told!(host, MemberSuspected)).sum()
 }
 
 /// Each member on `hosts` has heard all others, and none of them long ago.

@@ -28,7 +28,7 @@ fn seeds_answer_heartbeats_and_send_no_more_for_it() {
     // as 0.6 T of the lease.
     world.each(SEEDS, |host| Fault::Stop { host });
     world.pass(T * 78 / 100);
-    assert_eq!(all_told("Isolated"), 0);
+    assert_eq!(all_told!(Isolated), 0);
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn a_lossy_network_costs_nobody_the_lease() {
         let mut world = formed(seed, MEMBERS, 3);
         world.inflict(Fault::Loss { share: 0.1 });
         world.pass(T * short_or_full(3, 20));
-        assert_eq!(all_told("Isolated") + all_told("ViewInstalled"), 0, "seed {seed}");
+        assert_eq!(all_told!(Isolated) + all_told!(ViewInstalled), 0, "seed {seed}");
     }
 }
 
@@ -58,7 +58,7 @@ fn stalled_seeds_come_back_to_a_quiet_cluster() {
     world.wait(T + REMOVAL, |world| world.see(SEEDS, MEMBERS - 1));
     world.pass(T);
     assert!((0..MEMBERS).all(|host| host == 50 || world.has_lease(host)));
-    let checks = all_told("FinalCheckStarted");
+    let checks = all_told!(FinalCheckStarted);
     assert!(checks <= 3, "{checks} final checks for one lost host");
 }
 

@@ -42,7 +42,7 @@ fn lose(world: &mut World, lost: &[Host], limit: Duration) -> Vec<Host> {
 #[track_caller]
 fn assert_calm(hosts: impl IntoIterator<Item = Host>) {
     for host in hosts {
-        assert_eq!(told(host, "Isolated") + told(host, "QuorumLost"), 0, "m{host}");
+        assert_eq!(told!(host, Isolated) + told!(host, QuorumLost), 0, "m{host}");
     }
 }
 
@@ -52,11 +52,11 @@ fn split(mut world: World, minority: &[Host]) {
     let members = world.up().count();
     world.inflict(Fault::Partition { groups: vec![others(&world, minority), minority.to_vec()] });
     remove(&mut world, minority, T * 3);
-    assert!(minority.iter().all(|host| told(*host, "Isolated") > 0 && world.see([*host], members)));
+    assert!(minority.iter().all(|host| told!(*host, Isolated) > 0 && world.see([*host], members)));
     world.pass(T * 3);
     world.inflict(Fault::Heal);
     world.wait(T * 5, |world| minority.iter().all(|host| !world.on(*host).is_up()));
-    assert!(minority.iter().all(|host| told(*host, "Excluded") == 1));
+    assert!(minority.iter().all(|host| told!(*host, Excluded) == 1));
     world.each(minority.iter().copied(), |host| Fault::Start { host });
     world.wait(T * 10, |world| world.is_in_one_view(members));
 }
@@ -85,7 +85,7 @@ fn hosts_that_are_lost_together_leave_in_one_view() {
             world.each(lost.iter().copied(), fault);
             let rest = remove(&mut world, lost, REMOVAL);
             world.pass(T * 3 / 10);
-            let is_done = |host: &Host| told(*host, "ViewInstalled") == 1 && world.has_lease(*host);
+            let is_done = |host: &Host| told!(*host, ViewInstalled) == 1 && world.has_lease(*host);
             assert!(rest.iter().all(is_done), "seed {seed}: {lost:?} of {members}, {}", fault(0));
         }
     }
@@ -110,7 +110,7 @@ fn without_a_majority_of_the_seeds_nobody_goes_on() {
         world.inflict(Fault::Crash { host });
         world.pass(T * 5);
         assert!(world.is_in_one_view(4) && world.up().all(|it| it.node().lease().is_none()));
-        assert!(told(3, "QuorumLost") > 0 && told(3, "Isolated") > 0);
+        assert!(told!(3, QuorumLost) > 0 && told!(3, Isolated) > 0);
         world.inflict(Fault::Start { host });
         world.wait(T * 5, |world| world.is_whole(4));
     }
@@ -125,14 +125,14 @@ fn a_split_without_a_majority_removes_nobody() {
         world.inflict(Fault::Partition { groups });
         world.pass(T * 5);
         for host in 0..5 {
-            assert!(!world.has_lease(host) && told(host, "Isolated") > 0 && told(host, "QuorumLost") > 0);
-            assert_eq!(told(host, "ViewInstalled"), 0);
+            assert!(!world.has_lease(host) && told!(host, Isolated) > 0 && told!(host, QuorumLost) > 0);
+            assert_eq!(told!(host, ViewInstalled), 0);
         }
         world.inflict(Fault::Heal);
         world.wait(T * 5, |world| {
             world.is_whole(5) && world.up().all(|it| it.node().state() == State::Member)
         });
-        assert_eq!(told(4, "ViewInstalled"), 0, "seed {seed}, {seeds} seeds");
+        assert_eq!(told!(4, ViewInstalled), 0, "seed {seed}, {seeds} seeds");
     }
 }
 
@@ -141,7 +141,7 @@ fn a_split_without_a_majority_removes_nobody() {
 fn a_kill_is_found_at_once_while_a_probe_is_on_its_way() {
     let mut world = formed(0, 4, 3);
     world.inflict(Fault::Stop { host: 3 });
-    world.wait(T * 2, |_| told(0, "FinalCheckStarted") > 0);
+    world.wait(T * 2, |_| told!(0, FinalCheckStarted) > 0);
     world.inflict(Fault::Crash { host: 3 });
     world.wait(T / 10, |world| world.see(0..3, 3));
 }
@@ -156,7 +156,7 @@ fn a_check_from_before_a_split_removes_nobody_after_it() {
         world.pass(Duration::from_millis(1 + seed * 37 % 1_300));
         world.inflict(Fault::Partition { groups: vec![vec![0, 1], vec![2], vec![3, 4]] });
         world.pass(T * 5 + Duration::from_millis(seed * 13 % 200));
-        assert!(told(0, "FinalCheckFailed") > 0, "seed {seed}");
+        assert!(told!(0, FinalCheckFailed) > 0, "seed {seed}");
         world.inflict(Fault::Heal);
         world.pass(T * 2);
         assert!(world.is_whole(5), "seed {seed}");
@@ -187,7 +187,7 @@ fn a_stopped_member_wakes_up_excluded() {
         world.pass(T * 2);
         world.inflict(Fault::Continue { host });
         world.wait(T * 2, |world| !world.on(host).is_up());
-        assert_eq!(told(host, "Excluded"), 1);
+        assert_eq!(told!(host, Excluded), 1);
     }
 }
 
@@ -218,9 +218,9 @@ fn a_single_cut_link_changes_nothing() {
         let mut world = formed(seed, 5, 3);
         world.cut(a, [b]);
         world.pass(T * 60);
-        let checks: usize = (0..5).map(|host| told(host, "FinalCheckStarted")).sum();
+        let checks: usize = (0..5).map(|host| told!(host, FinalCheckStarted)).sum();
         assert!(world.is_in_one_view(5) && checks <= 60, "link {a}-{b}: {checks} final checks in a minute");
-        assert_eq!(told(3, "CoordinatorChanged"), 0);
+        assert_eq!(told!(3, CoordinatorChanged), 0);
     }
 }
 
@@ -244,7 +244,7 @@ fn a_coordinator_whose_streams_fail_gets_votes_in_datagrams() {
         world.inflict(work);
         world.wait(if is_join { T * 7 / 2 } else { T * 2 }, |world| world.see(0..5, members));
         world.pass(T * 5);
-        assert!(told(2, "CoordinatorChanged") == usize::from(is_join) && world.see(0..5, members));
+        assert!(told!(2, CoordinatorChanged) == usize::from(is_join) && world.see(0..5, members));
     }
 }
 
@@ -257,7 +257,7 @@ fn a_coordinator_that_reaches_few_holds_nothing_up() {
         world.inflict(work);
         world.wait(T * 4, |world| world.see(1..5, members));
         world.pass(T * 20);
-        assert!(told(2, "CoordinatorChanged") <= 1 && world.see(1..5, members), "seed {seed}");
+        assert!(told!(2, CoordinatorChanged) <= 1 && world.see(1..5, members), "seed {seed}");
     }
 }
 
@@ -331,7 +331,7 @@ fn a_large_view_loses_any_hosts_in_time() {
             assert_calm(lose(&mut in_order(seed, 9), lost, REMOVAL));
         }
         lose(&mut in_order(seed, 20), &[6, 7, 8, 9, 10, 11], T * 17 / 10);
-        assert_eq!(told(0, "ViewInstalled"), 1);
+        assert_eq!(told!(0, ViewInstalled), 1);
     }
 }
 
@@ -345,7 +345,7 @@ fn a_member_stays_while_it_reaches_a_majority_of_the_seeds() {
         assert!(world.is_in_one_view(9));
         assert_calm(0..9);
         world.cut(6, 2..5);
-        world.wait(T * 2, |_| told(6, "Isolated") > 0);
+        world.wait(T * 2, |_| told!(6, Isolated) > 0);
         assert!(world.is_in_one_view(9), "it is isolated before its removal");
         assert_calm(remove(&mut world, &[6], T * 5));
     }
@@ -405,7 +405,7 @@ fn a_cluster_grows_past_128_and_shrinks() {
     let sent = datagrams_in(&mut world, T * 2);
     assert!(sent < 10 * (3 * 130 + 128 * 7), "{sent} datagrams in ten intervals");
     lose(&mut world, &[130], T * 2);
-    assert!(told(130, "Isolated") > 0);
+    assert!(told!(130, Isolated) > 0);
     for host in [129, 50, 0] {
         world.inflict(Fault::Leave { host });
         world.pass(T);

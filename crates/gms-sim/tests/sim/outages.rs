@@ -121,7 +121,7 @@ fn a_damped_member_takes_free_shards() {
         world.inflict(Fault::Up { host: 3 });
         world.pass(seconds(1));
     }
-    assert_eq!((world.has_lease(3), told(3, "RoleAcquired")), (true, 0));
+    assert_eq!((world.has_lease(3), told!(3, RoleAcquired)), (true, 0));
     world.each(0..3, |host| Fault::Drain { host, on: true });
     world.pass(seconds(1));
     assert_eq!(world.view(0).roles_of(world.id(3)).count(), 8);

@@ -91,7 +91,7 @@ fn a_false_hint_tells_the_application_nothing() {
         world.inflict(Fault::KillProxy { host });
         world.inflict(Fault::Heal);
         world.pass(seconds(5));
-        assert_eq!(cluster::all_told("MemberSuspected") + cluster::all_told("FinalCheckStarted"), 0);
+        assert_eq!(cluster::all_told!(MemberSuspected) + cluster::all_told!(FinalCheckStarted), 0);
         assert!(world.is_whole(5));
     }
 }
@@ -106,7 +106,7 @@ fn a_member_that_answers_datagrams_survives_false_proof_and_a_firewall() {
         world.inflict(Fault::Heal);
         world.inflict(Fault::Streams { host, mode: StreamMode::Refuse });
         world.pass(seconds(5));
-        assert!(cluster::all_told("MemberSuspected") > 0, "m{host}, seed {seed}: the watcher is misled");
+        assert!(cluster::all_told!(MemberSuspected) > 0, "m{host}, seed {seed}: the watcher is misled");
         assert!(world.is_whole(5), "m{host}, seed {seed}");
         assert_eq!(world.id(host), before);
     }
@@ -135,7 +135,7 @@ fn a_late_report_revives_no_old_refusal() {
         world.pass(ROUND_TRIP * 3 / 2);
         world.inflict(Fault::Heal);
         world.pass(seconds(5));
-        assert!(cluster::all_told("FinalCheckStarted") > 0, "seed {seed}: the watcher is misled");
+        assert!(cluster::all_told!(FinalCheckStarted) > 0, "seed {seed}: the watcher is misled");
         assert_eq!(world.id(HOST), before, "seed {seed}");
     }
 }

@@ -59,7 +59,7 @@ fn polled_peers_return_with_the_uplink() {
         world.pass(millis(1_010));
         for host in balancers {
             assert_eq!(
-                [told(host, "Quiet"), told(host, "HeardAgain")],
+                [told!(host, Quiet), told!(host, HeardAgain)],
                 [12; 2],
                 "seed {seed}, after {outage} ms"
             );
@@ -77,6 +77,6 @@ fn shrinking_to_32_delays_no_warning() {
         world.pass(millis(after));
         world.inflict(Fault::Leave { host: 31 });
         world.pass(millis(1_600 - after));
-        assert!((0..31).all(|host| told(host, "Quiet") == 1), "phase {phase}, after {after} ms");
+        assert!((0..31).all(|host| told!(host, Quiet) == 1), "phase {phase}, after {after} ms");
     }
 }

@@ -43,7 +43,7 @@ fn members_that_need_handshakes_warn_too() {
     world.wait(T, |world| world.is_whole(32));
     world.pass(seconds(2));
     // `all_told` counts the events of one kind on all hosts, and `told` on one.
-    assert_eq!(all_told("Quiet"), 0);
+    assert_eq!(all_told!(Quiet), 0);
     assert_all_warn(&mut world, 32, millis(1_500));
 }
 
@@ -60,7 +60,7 @@ fn five_percent_loss_seldom_causes_a_warning() {
     let member_hours = short_or_full(3, 100);
     let mut world = cluster(10, Link { loss: 0.05, ..Link::default() });
     world.pass(seconds(360 * member_hours));
-    let warnings = all_told("Quiet") as u64;
+    let warnings = all_told!(Quiet) as u64;
     println!("{warnings} false warnings in {member_hours} member-hours");
     assert!(warnings < member_hours, "{warnings}");
 }
@@ -72,8 +72,8 @@ fn a_brief_cut_blames_only_its_host() {
     world.pass(seconds(2));
     world.inflict(Fault::Heal);
     world.pass(T * 6);
-    assert_eq!([told(4, "Quiet"), all_told("Quiet"), all_told("HeardAgain")], [0, 4, 4]);
-    assert_eq!(all_told("LinkDegraded"), 0);
+    assert_eq!([told!(4, Quiet), all_told!(Quiet), all_told!(HeardAgain)], [0, 4, 4]);
+    assert_eq!(all_told!(LinkDegraded), 0);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn twenty_percent_loss_seldom_causes_a_warning() {
     let seconds_run = short_or_full(1_200, 12_000);
     world.pass(seconds(seconds_run));
     // Four requests would fail for one of 300 heartbeats.
-    let (warnings, with_four) = (all_told("Quiet") as u64, 90 * seconds_run / 300);
+    let (warnings, with_four) = (all_told!(Quiet) as u64, 90 * seconds_run / 300);
     println!("{warnings} false warnings in {seconds_run} s");
     assert!(warnings * 20 < with_four, "{warnings}");
 }
@@ -104,13 +104,13 @@ fn all_are_warned_of_any_loss_at_a_bounded_cost() {
             let idle = datagrams_in(&mut world, seconds(1));
             world.each(lost.clone(), |host| Fault::Down { host });
             let mut tenths = Vec::from_iter((0..20).map(|_| datagrams_in(&mut world, millis(100))));
-            assert_eq!(all_told("Quiet"), lost.len() * (n - lost.len()), "{lost:?} of {n}");
+            assert_eq!(all_told!(Quiet), lost.len() * (n - lost.len()), "{lost:?} of {n}");
             tenths.extend((0..10).map(|_| datagrams_in(&mut world, millis(100))));
             let added = tenths.windows(10).map(|second| second.iter().sum::<u64>()).max().unwrap() - idle;
             assert!(added <= 3 * 10 * n as u64, "{added} more datagrams in a second for {lost:?} of {n}");
             if lost.len() == 1 {
                 world.wait(T, |world| world.see(1..n - 1, n - 1));
-                assert_eq!(all_told("HeardAgain"), 0);
+                assert_eq!(all_told!(HeardAgain), 0);
             }
         }
     }
@@ -125,7 +125,7 @@ fn lists_stay_true_at_twenty_percent_loss() {
         world.pass(seconds(short_or_full(120, 600)));
         // One member in 125 loses all three copies of a correction. If a second voter then errs about the
         // same peer, it warns briefly. A list that most voters got wrong would reach all members.
-        assert!(all_told("Quiet") * 50 < n, "{} false warnings among {n}", all_told("Quiet"));
+        assert!(all_told!(Quiet) * 50 < n, "{} false warnings among {n}", all_told!(Quiet));
         // A few members in 10 000 miss every copy of two voters' lists. Among 1024, one loss is too small
         // a sample to tell that from the limit. In a smaller cluster, the limit allows no miss at all.
         let losses = if n > 1_000 { 5 } else { 1 };
@@ -134,7 +134,7 @@ fn lists_stay_true_at_twenty_percent_loss() {
             clear_log();
             world.inflict(Fault::Down { host: lost });
             world.pass(seconds(2));
-            warned += all_told("Quiet");
+            warned += all_told!(Quiet);
             survivors += lost;
             // The next loss follows the removal, at another moment of the heartbeat interval.
             world.pass(T * 2 + millis(200));
@@ -151,7 +151,7 @@ fn a_healed_partition_warns_nobody_of_its_own_side() {
     world.pass(millis(2_500));
     world.inflict(Fault::Heal);
     world.pass(T * 2);
-    assert_eq!([all_told("Quiet"), all_told("HeardAgain")], [30 * 10; 2]);
+    assert_eq!([all_told!(Quiet), all_told!(HeardAgain)], [30 * 10; 2]);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_warning_outlasts_a_change_of_layout() {
         assert_all_warn(&mut world, members, millis(1_500));
         world.inflict(change);
         world.pass(T * 2);
-        assert_eq!(all_told("HeardAgain"), 0, "among {members}");
+        assert_eq!(all_told!(HeardAgain), 0, "among {members}");
     }
 }
 
@@ -178,12 +178,12 @@ fn a_followed_member_needs_no_voter() {
         clear_log();
         world.cut(20, [5, 21, 35]);
         world.pass(millis(3_510));
-        assert_eq!(told(20, "Quiet"), 3);
+        assert_eq!(told!(20, Quiet), 3);
         let rows = world.on(20).status(world.now()).members;
         assert!(rows.iter().any(|row| row.member.name == "m35" && row.silent_for > seconds(3)));
         world.inflict(Fault::Heal);
         world.pass(millis(3_510));
-        assert_eq!([told(20, "Quiet"), told(20, "HeardAgain")], [3, 3 + voters_down]);
+        assert_eq!([told!(20, Quiet), told!(20, HeardAgain)], [3, 3 + voters_down]);
     }
 }
 
@@ -196,7 +196,7 @@ fn a_pair_of_followed_members_shares_its_polls() {
     // As if each sent all heartbeats to the voters and six neighbours, and every third to the rest.
     let round = 3 * 39 + 37 * (3 + 6 + 30 / 3);
     let sent = datagrams_in(&mut world, seconds(12));
-    assert!(sent <= 12 * round && all_told("Quiet") == 0, "{sent}");
+    assert!(sent <= 12 * round && all_told!(Quiet) == 0, "{sent}");
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn a_warning_outlasts_the_voters() {
     assert_all_warn(&mut world, 40, millis(1_500));
     world.each(0..3, |host| Fault::Down { host });
     world.pass(T * 3);
-    assert_eq!(all_told("HeardAgain"), 0);
+    assert_eq!(all_told!(HeardAgain), 0);
 }
 
 #[test]
@@ -219,8 +219,8 @@ fn slow_members_of_a_growing_cluster_get_no_requests() {
     let idle = datagrams_in(&mut world, seconds(2));
     world.each(10..60, |host| Fault::Stop { host });
     let sent = datagrams_in(&mut world, seconds(2));
-    assert!(sent < idle && all_told("Quiet") == 0, "{sent} datagrams after {idle}");
+    assert!(sent < idle && all_told!(Quiet) == 0, "{sent} datagrams after {idle}");
     // Three missed heartbeats still count.
     world.pass(seconds(3));
-    assert_eq!(told(100, "Quiet"), 50);
+    assert_eq!(told!(100, Quiet), 50);
 }

@@ -187,7 +187,7 @@ fn another_zone_gets_a_seat_after_probation() {
     // The invariants allow no view this long after the last fault.
     world.inflict(Fault::Heal);
     world.wait(T * 2, |world| is_sound(world, 4) && voters(world).0.contains(&3));
-    assert_eq!(all_told("LeaseEnded"), 0);
+    assert_eq!(all_told!(LeaseEnded), 0);
 }
 
 //= docs/protocol.md#rp-6
@@ -201,7 +201,7 @@ fn killed_voters_are_replaced_within_one_timeout() {
             world.wait(T, |world| is_sound(world, members - host - 1));
         }
         world.pass(T);
-        assert_eq!(all_told("LeaseEnded"), 0);
+        assert_eq!(all_told!(LeaseEnded), 0);
     }
 }
 
@@ -212,14 +212,14 @@ fn a_turn_outlasts_scaling_to_one() {
         let mut world = cluster(0, members, vec![BY_COMMAND]);
         let last = members - 1;
         world.inflict(Fault::Client { host: last, takes: Takes::Role, hold: None });
-        world.wait(T, |_| told(last, "RoleAcquired") == 1);
+        world.wait(T, |_| told!(last, RoleAcquired) == 1);
         world.each(0..3, |host| Fault::ShutDown { host });
         world.wait(T * 2, |world| is_sound(world, members - 3));
         world.each(3..last, |host| Fault::ShutDown { host });
         world.wait(T * 2, |world| world.is_whole(1) && voters(world) == (vec![last], 1));
         world.each(0..2, |host| Fault::Start { host });
         world.wait(T * 2, |world| is_sound(world, 3));
-        assert_eq!(told(last, "RoleLost"), 0);
+        assert_eq!(told!(last, RoleLost), 0);
     }
 }
 
@@ -386,7 +386,7 @@ fn conversion_both_ways_ends_no_lease() {
             world.start_changed(host, |setup| (setup.replica, setup.config.seeds) = (None, fixed.clone()));
             world.wait(T * 2, |world| is_sound(world, members));
         }
-        assert_eq!((world.view(0).cluster(), all_told("LeaseEnded")), (id, 0));
+        assert_eq!((world.view(0).cluster(), all_told!(LeaseEnded)), (id, 0));
     }
 }
 

@@ -33,7 +33,7 @@ fn a_join_causes_no_round_from_everybody() {
     let sent = world.metrics().datagrams - before;
     assert!(sent < 3 * (MEMBERS * MEMBERS) as u64, "{sent} datagrams for ten joins");
     world.pass(T);
-    assert_eq!(all_told("Isolated") + all_told("MemberSuspected"), 0);
+    assert_eq!(all_told!(Isolated) + all_told!(MemberSuspected), 0);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_change_of_layout_alarms_nobody() {
     assert_eq!(rows.iter().filter(|row| row.rtt.is_none()).count(), 1, "it hears all others");
     let frames = world.metrics().frames;
     assert!(frames < 4 * MEMBERS as u64, "{frames} frames for one view");
-    assert_eq!(all_told("Quiet"), 0);
+    assert_eq!(all_told!(Quiet), 0);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn neighbours_and_polled_peers_do_without_udp() {
         world.pass(T * 3);
         let warnings = |world: &World| [from, to].map(|host| world.on(host).node().channel_warnings().len());
         assert_eq!(
-            (warnings(&world), all_told("Quiet"), all_told("MemberSuspected")),
+            (warnings(&world), all_told!(Quiet), all_told!(MemberSuspected)),
             ([1, 1], 0, 0),
             "{place}"
         );
@@ -107,7 +107,7 @@ fn lost_neighbours_leave_in_time_and_in_one_view() {
     world.each(lost, |host| Fault::Down { host });
     world.wait(REMOVAL, |world| world.see(0..3, MEMBERS - 8));
     world.pass(T);
-    assert_eq!((told(0, "ViewInstalled"), world.metrics().false_suspicions), (1, 0));
+    assert_eq!((told!(0, ViewInstalled), world.metrics().false_suspicions), (1, 0));
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_lossy_network_makes_nobody_a_suspect() {
         let mut world = formed(seed, MEMBERS, 3);
         world.inflict(Fault::Loss { share: 0.2 });
         world.pass(T * short_or_full(4, 20));
-        assert_eq!(all_told("Isolated") + all_told("MemberSuspected"), 0, "seed {seed}");
+        assert_eq!(all_told!(Isolated) + all_told!(MemberSuspected), 0, "seed {seed}");
     }
 }
 
@@ -138,6 +138,6 @@ fn an_ordinary_member_becomes_a_seed_and_ends_no_lease() {
         }
         world.wait(T * 3, |world| world.view(0).seats() == 2);
         world.pass(T / 2);
-        assert_eq!(all_told("LeaseEnded"), 0, "phase {phase}");
+        assert_eq!(all_told!(LeaseEnded), 0, "phase {phase}");
     }
 }

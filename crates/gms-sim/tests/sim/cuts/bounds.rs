@@ -109,7 +109,7 @@ fn partial_cuts_end_no_lease() {
         for mut world in worlds() {
             cut(&mut world, &[4], &others, kind);
             world.pass(T * 5);
-            assert!(world.is_whole(MEMBERS) && all_told("LeaseEnded") == 0, "{kind:04b} to {others:?}");
+            assert!(world.is_whole(MEMBERS) && all_told!(LeaseEnded) == 0, "{kind:04b} to {others:?}");
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::assert_matches;
 
+use gms_core::event::{Event, ExclusionCause, JoinRefusal, StopReason};
+
 use super::*;
 
 /// Returns three replicas without invariants, which would object to the second cluster itself.
@@ -76,7 +78,7 @@ fn a_copy_of_a_spare_stays_out() {
         world.pass(T * 3);
         assert!(world.see(0..3, 4));
         let (member, copy) = if world.has_lease(3) { (3, 4) } else { (4, 3) };
-        assert!(format!("{:?}", cluster::events(copy)).contains("SeatTaken"));
+        assert!(cluster::events(copy).iter().any(says_seat_is_taken));
         // Now it is a directory that has moved.
         world.inflict(Fault::Crash { host: member });
         world.wait(T * 3, |world| world.is_whole(4));
@@ -116,4 +118,13 @@ fn a_cluster_that_went_back_is_no_stray() {
     }
     world.inflict(Fault::Up { host: 3 });
     world.wait(T * 6, |world| world.is_whole(4));
+}
+
+fn says_seat_is_taken(event: &Event) -> bool {
+    let refusal = match event {
+        Event::Waiting { refusal, .. } => refusal,
+        Event::Stopped { reason: StopReason::JoinFailed(failure) } => &failure.refusal,
+        _ => return matches!(event, Event::Excluded { cause: ExclusionCause::SeatTaken, .. }),
+    };
+    matches!(refusal, Some(JoinRefusal::SeatTaken(_)))
 }

@@ -58,9 +58,8 @@ fn a_rollout_changes_the_timing_and_troubles_nobody() {
         clear_log();
         world.wait(T.max(new) * 5, |world| all_have(world, members, &timing));
         world.pass(new * 3);
-        for trouble in ["Quiet", "MemberSuspected", "Isolated", "Excluded", "LinkDegraded"] {
-            assert_eq!(all_told(trouble), 0, "{trouble} among {members} with {timing:?}");
-        }
+        let troubles = all_told!(Quiet | MemberSuspected | Isolated | Excluded | LinkDegraded);
+        assert_eq!(troubles, 0, "among {members} with {timing:?}");
         if members > 1 {
             let lost = (4..).find(|host| !voters(&world).0.contains(host)).unwrap();
             let is_removed = |world: &World| world.view(3).len() < members;
