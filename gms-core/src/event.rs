@@ -209,6 +209,8 @@ pub enum SeedAnswer {
     Isolated,
     /// The seed has another seed list. It may be in no cluster yet.
     OtherSeeds(String),
+    /// The seed is a replica, which has `--join any:`, and this process lists fixed voters.
+    Replica,
     /// The seed named a coordinator.
     Coordinator(SocketAddr),
     /// The seed belongs to a cluster of another name.
@@ -227,7 +229,7 @@ impl SeedAnswer {
     /// other settings.
     #[doc(alias = "mismatch")]
     pub const fn is_misfit(&self) -> bool {
-        matches!(self, Self::OtherCluster(_) | Self::OtherSeeds(_) | Self::Misfit(_))
+        matches!(self, Self::OtherCluster(_) | Self::OtherSeeds(_) | Self::Replica | Self::Misfit(_))
     }
 }
 

@@ -10,7 +10,7 @@ pub use crate::event::causes::addresses::{
     AdvertiseHint, LEAVE_LOOPBACK, WrongPort, on_loopback, open_port, silence,
 };
 pub use crate::event::causes::founding::first_start_step;
-pub use crate::event::causes::lines::{is_outdated, misfit, parse_answer, waiting};
+pub use crate::event::causes::lines::{is_outdated, misfit, waiting};
 pub use crate::event::causes::lists::{CHANGE_VOTERS, Lists};
 pub use crate::event::causes::mismatch::Mismatch;
 #[cfg(feature = "runtime")]

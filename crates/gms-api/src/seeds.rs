@@ -4,7 +4,7 @@
 //! *recovers* a cluster of seeds, and *bootstraps* one of replicas.
 
 use gms_core::event::{Misfit, SeedAnswer};
-use gms_core::internal::{Mismatch, parse_answer};
+use gms_core::internal::Mismatch;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -84,16 +84,9 @@ impl Seed {
         self.answer_kind.clone()
     }
 
-    /// Returns `answer` as a value. Of another process's, only the text arrives.
-    pub(crate) fn typed_answer(&self) -> Option<SeedAnswer> {
-        // A later release may have more answers, which all come from a running process.
-        let parsed = |text: &String| parse_answer(text).unwrap_or(SeedAnswer::NotInCluster);
-        self.value.clone().or_else(|| self.answer.as_ref().map(parsed))
-    }
-
     /// Returns the setting in which the process there differs from the member with this `view`.
     pub(crate) fn mismatch(&self, view: &View) -> Option<Mismatch> {
-        Mismatch::of(&view.own_settings(), &self.typed_answer()?)
+        Mismatch::of(&view.own_settings(), self.value.as_ref()?)
     }
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use crate::health::diagnosis::Facts;
-use crate::{Health, History, Roles, Seed, Seeds};
+use crate::{AnswerKind, Health, History, Roles, Seed, Seeds};
 
 /// Parses `fields`, after giving each missing field that the OpenAPI document requires an empty value.
 pub fn sample<T: ToSchema + DeserializeOwned>(mut fields: Value) -> T {
@@ -78,11 +78,20 @@ fn fill(value: &mut Value, schema: &'static Value) {
 /// The verdict of a member that gives these answers, at this Unix time.
 pub fn verdict(view: &crate::View, seeds: &Seeds, roles: &Roles, history: &History, now_ms: u64) -> Health {
     let row = |seed: &Seed| {
+        let answer = match seed.kind()? {
+            AnswerKind::Silent => SeedAnswer::NoAnswer,
+            AnswerKind::Refused => SeedAnswer::Refused,
+            AnswerKind::Unresolved => SeedAnswer::Unresolved,
+            AnswerKind::Running if seed.member.as_ref() == Some(&view.me) => SeedAnswer::ThisProcess,
+            AnswerKind::Running if seed.waits == Some(true) => SeedAnswer::NotInCluster,
+            AnswerKind::Running => SeedAnswer::Isolated,
+            other => panic!("the sample {other:?} needs a simulated member"),
+        };
         Some(SeedRow {
             name: SeedName::parse(&seed.name).ok()?,
             member: seed.member.clone(),
             is_reachable: seed.reachable,
-            answer: seed.typed_answer()?,
+            answer,
         })
     };
     let mut status = alone();

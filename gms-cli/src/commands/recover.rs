@@ -5,8 +5,6 @@
 
 use gms_api::client::Client;
 use gms_api::{AnswerKind, Seed, Seeds};
-use gms_core::event::SeedAnswer;
-use gms_core::internal::parse_answer;
 use gms_core::seeds::{RecoveryRefusal, SeedChangeRefusal};
 
 use super::seeds::names;
@@ -53,10 +51,7 @@ fn preview(seeds: &Seeds) -> String {
     };
     let silent: Vec<&str> = rows.iter().filter(is_silent).map(|seed| seed.name.as_str()).collect();
     // A first start waits for all voters, although a majority is up.
-    let is_free = |seed: &Seed| {
-        let answer = seed.answer.as_deref().and_then(parse_answer);
-        matches!(answer, Some(SeedAnswer::NotInCluster | SeedAnswer::ThisProcess))
-    };
+    let is_free = |seed: &Seed| seed.waits == Some(true);
     let is_stuck = !silent.is_empty() && rows.iter().all(|seed| is_free(seed) || is_silent(&seed));
     if rows.len() - silent.len() >= needed && !is_stuck {
         return String::from(
@@ -91,5 +86,16 @@ mod tests {
         };
         assert!(advice(json!({ "name": "c", "answer_kind": "refused" })).ends_with("--lost b,c"));
         assert!(advice(json!({ "name": "c", "answer_kind": "other_key" })).contains("nothing to recover"));
+    }
+
+    #[test]
+    fn a_first_start_may_lack_a_seed_although_most_are_up() {
+        let advice = |waits| {
+            let up = |name| json!({ "name": name, "answer_kind": "running", "waits": waits });
+            let seeds = json!([up("a"), up("b"), { "name": "c", "answer_kind": "silent" }]);
+            preview(&sample(json!({ "needed": 2, "seeds": seeds })))
+        };
+        assert!(advice(true).ends_with("--lost c"));
+        assert!(advice(false).contains("nothing to recover"));
     }
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use super::causes::search::Search;
 use super::causes::{Clues, Evidence, JoinCause, OwnSettings};
 use crate::seeds::SeedName;
+use crate::seeds::personal::REPLICAS_JOIN;
 
 use super::{JoinFailure, SeedAnswer, SharedSeedName, StopReason};
 
-// `parse_answer` reads these words, also in stored events.
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -24,6 +24,7 @@ impl fmt::Display for SeedAnswer {
             Self::NotInCluster => f.write_str("is up, in no cluster yet"),
             Self::Isolated => f.write_str("is up, in a cluster without a majority"),
             Self::OtherSeeds(seeds) => write!(f, "has other seeds: {seeds}"),
+            Self::Replica => write!(f, "has other seeds: {REPLICAS_JOIN}"),
             Self::Coordinator(addr) => write!(f, "is in a cluster with coordinator {addr}"),
             Self::OtherCluster(name) => write!(f, "belongs to cluster {name:?}"),
             Self::Misfit(mismatch) => mismatch.fmt(f),

@@ -327,7 +327,8 @@ impl SeedTable {
         }
         seed.answer = match (is_ours, is_near) {
             (false, _) => SeedAnswer::OtherCluster(info.cluster_name.clone()),
-            (true, false) => SeedAnswer::OtherSeeds(info.seeds.as_join()),
+            (true, false) if info.seeds.has_personal_seat() => SeedAnswer::Replica,
+            (true, false) => SeedAnswer::OtherSeeds(info.seeds.to_string()),
             (true, true) => answer_of(info),
         };
     }

@@ -10,6 +10,8 @@ use crate::model::token::Token;
 
 use super::{SeedList, SeedName};
 
+/// What a message shows in place of a list of personal seats.
+pub(crate) const REPLICAS_JOIN: &str = "replicas (any:HOST)";
 const SUFFIX: &str = ".invalid:1";
 const DIGITS: usize = 16;
 
@@ -146,7 +148,7 @@ impl SeedList {
 
     /// Describes the list to a process with another `--join`.
     pub(crate) fn as_join(&self) -> String {
-        if self.has_personal_seat() { "replicas (any:HOST)".to_owned() } else { self.to_string() }
+        if self.has_personal_seat() { REPLICAS_JOIN.to_owned() } else { self.to_string() }
     }
 }
 

@@ -102,14 +102,9 @@ fn waiting(seeds: &[SeedReply], why: &str) -> String {
     internal::waiting(&rows, seeds.iter().any(|it| it.advice.is_some()), why)
 }
 
-/// Explains an event that a release before 0.1.11 has stored, which has only the answer's text.
+/// Words an event that a release before 0.1.11 has stored, which has no advice.
 fn stored_misfit(SeedReply { seed, answer, .. }: &SeedReply) -> String {
-    match internal::parse_answer(answer) {
-        Some(answer) => internal::misfit(seed, &answer, &internal::OwnSettings::default()),
-        None => {
-            format!("the process at {seed} {answer}: run gms doctor, which finds the setting that differs")
-        }
-    }
+    format!("the process at {seed} {answer}: run gms doctor, which finds the setting that differs")
 }
 
 fn summary(view: &ViewSummary) -> String {

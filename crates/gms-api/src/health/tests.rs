@@ -236,7 +236,11 @@ fn a_restarted_voter_is_told_to_wait() {
             let (name, waits) = (format!("h{n}:1"), n <= restarted);
             let other = if waits { "is up, in no cluster yet" } else { "is up, in a cluster without a majority" };
             let answer = if n == 0 { "is this member" } else { other };
-            json!({ "name": name, "reachable": false, "answer": answer, "answer_kind": "running", "waits": waits })
+            let member = (n == 0).then_some("a");
+            json!({
+                "name": name, "member": member, "reachable": false, "answer": answer, "answer_kind": "running",
+                "waits": waits,
+            })
         });
         let health = with_roles(view("joining"), json!({ "seeds": seeds }), json!([]));
         health.to_diagnosis().causes.into_iter().map(|it| it.next).collect::<Vec<_>>()

@@ -398,7 +398,8 @@ fn a_member_with_fixed_seeds_stays_out() {
     world.start_changed(1, |setup| (setup.replica, setup.config.seeds) = (None, seed_list(&[0])));
     world.pass(T * 3);
     assert!(world.see([0], 1) && world.on(1).view().is_none());
-    assert!(format!("{:?}", cluster::events(1)).contains("replicas (any:HOST)"));
+    assert!(told!(1, Waiting) > 0);
+    assert_eq!(world.on(1).node().status(world.now()).seeds[0].answer, gms_core::event::SeedAnswer::Replica);
     assert_eq!(world.view(0).wire_version().0, 4);
 }
 

@@ -1,8 +1,8 @@
-//! The log's lines about a process that can't join, and the way back from a stored answer to its value.
+//! The log's lines about a process that can't join.
 
 use std::fmt::Display;
 
-use crate::event::{JoinRefusal, Misfit, SeedAnswer};
+use crate::event::{JoinRefusal, SeedAnswer};
 use crate::seeds::SeedName;
 use crate::seeds::join::{Join, parse_join};
 
@@ -39,26 +39,4 @@ pub fn misfit(at: impl Display, answer: &SeedAnswer, own: &OwnSettings) -> Strin
         Some(mismatch) => mismatch.advice_on(at, own).to_string(),
         None => format!("the process at {at} {answer}"),
     }
-}
-
-/// Reads an answer that a stored event or the HTTP API gives only as text.
-///
-/// So the words of [`SeedAnswer`] and [`Misfit`] must stay. No other function may read a sentence of ours.
-pub fn parse_answer(text: &str) -> Option<SeedAnswer> {
-    use Misfit::{Certificate, Cluster, Family, Key, Mtu, Transport, User};
-    use SeedAnswer::{Isolated, NoAnswer, NotInCluster, Refused, ThisProcess, TwoProcesses, Unresolved};
-    if let Some(list) = text.strip_prefix("has other seeds: ") {
-        return Some(SeedAnswer::OtherSeeds(list.into()));
-    }
-    if let Some(quoted) = text.strip_prefix("belongs to cluster ") {
-        return Some(SeedAnswer::OtherCluster(quoted.trim_matches('"').into()));
-    }
-    if let Some(at) = text.strip_prefix("is in a cluster with coordinator ") {
-        return at.parse().ok().map(SeedAnswer::Coordinator);
-    }
-    let misfits = [Transport, Cluster, Certificate, Key, Family, Mtu, User].map(SeedAnswer::Misfit);
-    let mut fixed = [NoAnswer, Refused, Unresolved, ThisProcess, TwoProcesses, NotInCluster, Isolated]
-        .into_iter()
-        .chain(misfits);
-    fixed.find(|answer| answer.to_string() == text)
 }

@@ -7,7 +7,6 @@ use std::fmt::{self, Display};
 
 use crate::config::plain_name;
 use crate::event::{Misfit, SeedAnswer};
-use crate::seeds::SeedList;
 
 use super::lists::ONE_LIST;
 use super::{Advice, OwnSettings};
@@ -65,10 +64,7 @@ impl Mismatch {
             SeedAnswer::Misfit(Misfit::Mtu) => Self::Mtu,
             SeedAnswer::Misfit(Misfit::Cluster) => Self::Cluster { name: None, has_other_mode: false },
             SeedAnswer::OtherCluster(marked) => Self::of_cluster(own, marked),
-            // This released variant holds only a text, in which replicas have a fixed one.
-            SeedAnswer::OtherSeeds(list) if *list == SeedList::placeholder().as_join() => {
-                Self::JoinKind { is_replica: true }
-            }
+            SeedAnswer::Replica => Self::JoinKind { is_replica: true },
             SeedAnswer::OtherSeeds(list) => Self::List(list.clone()),
             SeedAnswer::NoAnswer
             | SeedAnswer::Refused

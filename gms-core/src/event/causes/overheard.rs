@@ -109,8 +109,9 @@ impl Overheard {
         answers: &[&SeedAnswer],
     ) -> Clues {
         let has_waited = self.first_by_tcp.is_some_and(|at| now.since(at) >= TCP_ONLY_FOR);
-        let has_other_cause =
-            answers.iter().any(|it| it.is_misfit() && !matches!(it, SeedAnswer::OtherSeeds(_)));
+        let has_other_cause = answers
+            .iter()
+            .any(|it| it.is_misfit() && !matches!(it, SeedAnswer::OtherSeeds(_) | SeedAnswer::Replica));
         let lists =
             if me.replica().is_some() || has_other_cause { None } else { self.compare_lists(now, me, own) };
         Clues { is_udp_blocked: has_waited && !self.has_answer_by_udp, lists, founders: None }

@@ -1,10 +1,8 @@
 use std::assert_matches;
 
-use super::lines::parse_answer;
 use super::*;
 use crate::config::MEMBERS_ONLY_SUFFIX;
 use crate::event::Misfit;
-use crate::seeds::SeedList;
 use crate::testing::{addr, seed};
 use SeedAnswer::*;
 
@@ -115,7 +113,7 @@ fn a_list_is_not_offered_for_its_mere_difference() {
 }
 
 #[test]
-fn the_answers_of_older_releases_are_read() {
+fn the_answers_keep_their_words() {
     for (text, answer) in [
         ("does not answer", NoAnswer),
         ("refused the connection", Refused),
@@ -125,9 +123,8 @@ fn the_answers_of_older_releases_are_read() {
         ("speaks another transport", Misfit(Misfit::Transport)),
         ("does not have the same cluster key as this member", Misfit(Misfit::Key)),
         ("belongs to cluster \"shop\"", OtherCluster("shop".into())),
-        ("has other seeds: replicas (any:HOST)", OtherSeeds(SeedList::placeholder().as_join())),
+        ("has other seeds: replicas (any:HOST)", Replica),
     ] {
-        assert_eq!(answer.to_string(), text, "an older `gms` reads this text too");
-        assert_eq!(parse_answer(text), Some(answer));
+        assert_eq!(answer.to_string(), text, "the `gms` of 0.1.11 reads this text");
     }
 }

@@ -137,7 +137,7 @@ impl SeedTable {
     /// down may come back with the right list.
     fn is_withheld(&self, now: Timestamp, seed: &Seed) -> bool {
         let has_no_seat = match seed.answer {
-            SeedAnswer::OtherSeeds(_) => true,
+            SeedAnswer::OtherSeeds(_) | SeedAnswer::Replica => true,
             SeedAnswer::NotInCluster => seed.heard.as_ref().is_some_and(|heard| heard.info.seat.is_none()),
             _ => false,
         };
