@@ -27,6 +27,7 @@ mod view_change;
 mod warning;
 
 use causes::mismatch::{IP_VERSION_STEP, MTU_STEP};
+pub use causes::search::Search;
 pub use explain::advice;
 #[cfg(feature = "runtime")]
 pub(crate) use status::Delays;
@@ -238,8 +239,8 @@ impl SeedAnswer {
 pub struct JoinFailure {
     /// The last rejection, if any.
     pub refusal: Option<JoinRefusal>,
-    /// Each seed asked and what it last answered.
-    pub seeds: Vec<(SeedName, SeedAnswer)>,
+    /// Whom the member asked, and what they last answered.
+    pub search: Search,
     /// How long the member tried to join.
     pub tried_for: Duration,
 }
@@ -362,11 +363,10 @@ pub enum Event {
         /// The token of the turn.
         token: Token,
     },
-    /// The member is in no cluster yet: what each seed last answered.
+    /// The member is in no cluster yet.
     Waiting {
-        /// Each seed, with its last answer. A replica has a row for its `any:` as a whole, and then
-        /// a few of the addresses that it asks.
-        seeds: Vec<(SeedName, SeedAnswer)>,
+        /// Whom it asks, and what they last answered.
+        search: Search,
         /// The last rejection, if any.
         refusal: Option<JoinRefusal>,
     },

@@ -277,10 +277,10 @@ pub fn own_settings(gms: &crate::Gms) -> OwnSettings {
 #[cfg(feature = "runtime")]
 pub fn why_outside(
     gms: &crate::Gms,
-    seeds: &[(SeedName, crate::event::SeedAnswer)],
+    search: &crate::event::Search,
     refusal: Option<&crate::event::JoinRefusal>,
 ) -> Option<(JoinCause, String)> {
-    gms.why_outside(seeds, refusal)
+    gms.why_outside(search, refusal)
 }
 
 /// Returns what a replica waits for or has noticed, or `None` for any other member.

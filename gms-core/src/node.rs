@@ -703,7 +703,7 @@ impl Node {
             unreachable: seeds.names().to_vec(),
         };
         let answers = match &self.phase {
-            Phase::Joining(joining) => joining.responses(now),
+            Phase::Joining(joining) => joining.search(now).answers().to_vec(),
             Phase::InView(member) => member.seeds.responses(now),
             Phase::Stopped(..) => Vec::new(),
         };

@@ -10,7 +10,7 @@
 mod answers;
 pub(crate) mod founders;
 pub(crate) mod join;
-pub(crate) mod label;
+mod label;
 pub(crate) mod malformed;
 pub(crate) mod personal;
 pub(crate) mod quorum;
@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::token::Token;
 
 pub use answers::{BootstrapError, Bootstrapped, RecoveryRefusal, SeedChangeRefusal, SeedProgress};
+pub use join::AnyOf;
 
 /// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;

@@ -152,17 +152,15 @@ impl Recorder {
                 row.advice = Some(internal::misfit(seed, answer, &own));
             }
             (
-                Core::Waiting { seeds, refusal },
-                EventKind::Waiting { seeds: rows, refusal: text, advice, routine, .. },
+                Core::Waiting { search, refusal },
+                EventKind::Waiting { seeds, refusal: text, advice, routine, .. },
             ) => {
-                for ((seed, answer), row) in seeds.iter().zip(rows) {
-                    row.advice = answer.is_misfit().then(|| internal::misfit(seed, answer, &own));
-                }
+                *seeds = convert::seed_replies(search, &own);
                 let peers = internal::peer_report(&self.gms);
                 if peers.clues.is_udp_blocked || peers.advertise_hint.is_some() {
                     *routine = None;
                 }
-                let Some((cause, why)) = internal::why_outside(&self.gms, seeds, refusal.as_ref()) else {
+                let Some((cause, why)) = internal::why_outside(&self.gms, search, refusal.as_ref()) else {
                     return;
                 };
                 // The sentence shows a refusal in place of the advice.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::event::JoinFailure;
+use crate::event::{JoinFailure, Search};
 use crate::testing::*;
 
 const NOW: Timestamp = Timestamp::from_millis(1000);
@@ -21,7 +21,11 @@ fn wait_after(engine: &mut Engine, reason: StopReason) -> Option<Duration> {
 }
 
 fn failed(refusal: Option<JoinRefusal>) -> StopReason {
-    StopReason::JoinFailed(JoinFailure { refusal, seeds: Vec::new(), tried_for: Duration::from_secs(1) })
+    StopReason::JoinFailed(JoinFailure {
+        refusal,
+        search: Search::Seeds(Vec::new()),
+        tried_for: Duration::from_secs(1),
+    })
 }
 
 /// One that is no seed, because a seed never waits long.

@@ -44,7 +44,7 @@ use std::net::SocketAddr;
 
 use crate::event::{JoinRefusal, SeedAnswer};
 use crate::seeds::founders::Founders;
-use crate::seeds::{SeedName, quorum};
+use crate::seeds::{AnyOf, SeedName, quorum};
 
 use addresses::{LEAVE_LOOPBACK, WrongPort, named, on_loopback, open_port};
 use mismatch::Mismatch;
@@ -105,8 +105,8 @@ pub struct Clues {
 pub struct Evidence<'a> {
     /// Its settings.
     pub own: &'a OwnSettings,
-    /// What each address of `--join` last answered, or a replica's search.
-    pub seeds: &'a [(SeedName, SeedAnswer)],
+    /// What the addresses of `--join` last answered.
+    pub search: &'a Search,
     /// The cluster's last refusal.
     pub refusal: Option<&'a JoinRefusal>,
     /// What its messages show.
@@ -148,9 +148,9 @@ pub enum JoinCause {
     /// A working cluster has this coordinator, which neither admits nor refuses it.
     NotAdmitted(SocketAddr),
     /// It is a replica, and these names of `--join any:` don't resolve.
-    NoReplicaResolves(SeedName),
+    NoReplicaResolves(AnyOf),
     /// It is a replica, and has found no working cluster at these hosts, if they are known. Its report says more.
-    ReplicaWaits(Option<SeedName>),
+    ReplicaWaits(Option<AnyOf>),
     /// Its list is new, and has only this many entries.
     ShortList(usize),
     /// Too few entries of `--join` answer.
@@ -186,20 +186,18 @@ pub enum Absence {
 impl JoinCause {
     /// Returns the cause that best explains the evidence.
     pub fn of(evidence: &Evidence<'_>) -> Self {
-        let search = Search::from_seeds(evidence.seeds);
-        let seeds = search.as_ref().map_or(evidence.seeds, |it| &it.answers);
-        let evidence = &Evidence { seeds, ..*evidence };
         if let Some(cause) = Self::of_own_network(evidence).or_else(|| Self::of_settings(evidence)) {
             cause
-        } else if search.is_some() || evidence.own.is_replica {
-            Self::of_replica(evidence, search.as_ref())
+        } else if evidence.search.is_for_replicas() || evidence.own.is_replica {
+            Self::of_replica(evidence)
         } else {
             Self::of_voters(evidence)
         }
     }
 
     /// These come first, because they also make the others seem absent, and make the cluster refuse.
-    fn of_own_network(Evidence { own, seeds, clues, .. }: &Evidence<'_>) -> Option<Self> {
+    fn of_own_network(Evidence { own, search, clues, .. }: &Evidence<'_>) -> Option<Self> {
+        let seeds = search.answers();
         let address = own.address?;
         if addresses::is_stuck_on_loopback(address, seeds) {
             return Some(Self::OnLoopback(address));
@@ -215,7 +213,8 @@ impl JoinCause {
     }
 
     /// A refusal or another process's settings explain more than any count of the voters.
-    fn of_settings(Evidence { own, seeds, refusal, clues, .. }: &Evidence<'_>) -> Option<Self> {
+    fn of_settings(Evidence { own, search, refusal, clues, .. }: &Evidence<'_>) -> Option<Self> {
+        let seeds = search.answers();
         // A cluster without a majority refuses everybody, which says nothing about this process.
         if let Some(refusal) = refusal.filter(|it| **it != JoinRefusal::Isolated) {
             return Some(Self::Refused(refusal.clone()));
@@ -239,23 +238,28 @@ impl JoinCause {
         (own_names.len() > 1).then_some(Self::ListedTwice(own_names))
     }
 
-    fn of_replica(Evidence { own, seeds, stage, .. }: &Evidence<'_>, search: Option<&Search>) -> Self {
+    fn of_replica(Evidence { own, search, stage, .. }: &Evidence<'_>) -> Self {
+        let seeds = search.answers();
         let cause = match stage {
             Some(Stage::Joining(at)) => Some(Self::NotAdmitted(coordinator(seeds).unwrap_or(*at))),
             Some(Stage::VotersAnswer) => own.address.map(|it| Self::NoStart(it.port())),
             Some(Stage::Other) => None,
             // An event or a failed join has only the answers.
             None => match search {
-                Some(it) if it.gist == SeedAnswer::Unresolved => {
-                    Some(Self::NoReplicaResolves(it.hosts.clone()))
+                Search::Replicas { hosts, gist: SeedAnswer::Unresolved, .. } => {
+                    Some(Self::NoReplicaResolves(hosts.clone()))
                 }
                 _ => coordinator(seeds).map(Self::NotAdmitted),
             },
         };
-        cause.unwrap_or_else(|| Self::ReplicaWaits(search.map(|it| it.hosts.clone())))
+        cause.unwrap_or_else(|| match search {
+            Search::Replicas { hosts, .. } => Self::ReplicaWaits(Some(hosts.clone())),
+            Search::Seeds(_) => Self::ReplicaWaits(None),
+        })
     }
 
-    fn of_voters(Evidence { seeds, refusal, clues, .. }: &Evidence<'_>) -> Self {
+    fn of_voters(Evidence { search, refusal, clues, .. }: &Evidence<'_>) -> Self {
+        let seeds = search.answers();
         if let Some(at) = coordinator(seeds) {
             return Self::NotAdmitted(at);
         }

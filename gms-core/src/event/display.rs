@@ -55,8 +55,8 @@ fn sentence(event: &Event) -> String {
         E::RoleAcquired { role, token } => format!("owns the role {}, with token {token}", label(role)),
         E::RoleLost { role, .. } => format!("does not own the role {} any more", label(role)),
         E::HandoverAsked { role, .. } => format!("is to hand the role {} over", label(role)),
-        E::Waiting { seeds, refusal: Some(rejection) } => lines::waiting_for(seeds, &rejection.to_string()),
-        E::Waiting { seeds, .. } => lines::waiting_for(seeds, &advice(seeds)),
+        E::Waiting { search, refusal: Some(rejection) } => lines::waiting_for(search, &rejection.to_string()),
+        E::Waiting { search, .. } => lines::waiting_for(search, &advice(search)),
         E::ClockDiffers { seed, by } => format!("the clock of voter {seed} differs by {} ms", by.as_millis()),
         E::SeedMisfit { seed, answer } => lines::misfit(seed, answer, &OwnSettings::default()),
         E::JoinerRefused { joiner, address, reason } => {

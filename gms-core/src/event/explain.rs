@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::causes::search::Search;
 use super::causes::{Clues, Evidence, JoinCause, OwnSettings};
-use crate::seeds::SeedName;
 use crate::seeds::personal::REPLICAS_JOIN;
 
 use super::{JoinFailure, SeedAnswer, SharedSeedName, StopReason};
@@ -40,21 +39,22 @@ impl fmt::Display for JoinFailure {
         let tried = Duration::from_millis(tenths.saturating_mul(100));
         match &self.refusal {
             Some(rejection) => write!(f, "could not join the cluster: {rejection}")?,
-            None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.seeds))?,
+            None => write!(f, "could not join a cluster in {tried:?}: {}", advice(&self.search))?,
         }
-        let search = Search::from_seeds(&self.seeds);
-        let rows = search.as_ref().map_or(&self.seeds, |it| &it.answers);
         let separator = if f.alternate() { "; " } else { "\n  " };
-        rows.iter().try_for_each(|(seed, response)| write!(f, "{separator}{seed} {response}"))
+        self.search
+            .answers()
+            .iter()
+            .try_for_each(|(seed, response)| write!(f, "{separator}{seed} {response}"))
     }
 }
 
 /// Explains why a process has not joined although it was not rejected, and what to do.
 ///
 /// The member's own log can be more exact, because it also knows the member's settings.
-pub fn advice(seeds: &[(SeedName, SeedAnswer)]) -> String {
+pub fn advice(search: &Search) -> String {
     let own = &OwnSettings { is_alone: true, ..OwnSettings::default() };
-    let evidence = Evidence { own, seeds, refusal: None, clues: &Clues::default(), stage: None };
+    let evidence = Evidence { own, search, refusal: None, clues: &Clues::default(), stage: None };
     JoinCause::of(&evidence).advice(own).to_string()
 }
 
@@ -83,8 +83,8 @@ mod tests {
     use crate::testing::seed;
 
     fn failure(seeds: Vec<SeedAnswer>) -> String {
-        let seeds = (0..).map(seed).zip(seeds).collect();
-        JoinFailure { refusal: None, seeds, tried_for: Duration::from_millis(24_013) }.to_string()
+        let search = Search::Seeds((0..).map(seed).zip(seeds).collect());
+        JoinFailure { refusal: None, search, tried_for: Duration::from_millis(24_013) }.to_string()
     }
 
     #[test]

@@ -14,7 +14,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::{Config, TimingOverrides};
-use crate::event::{Event, JoinFailure, SeedAnswer};
+use crate::event::{Event, JoinFailure, Search, SeedAnswer};
 use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, SendFailure};
 use crate::member::{ClusterId, Endpoint, Member, MemberId};
@@ -57,7 +57,7 @@ pub(crate) struct Joining {
     /// A replica needs permission to bootstrap, and a fixed seed does not.
     pub(crate) may_bootstrap: bool,
     /// What a replica reports in place of its seeds' responses.
-    pub(crate) found_replicas: Option<Vec<(SeedName, SeedAnswer)>>,
+    pub(crate) found_replicas: Option<Search>,
     rng: Rng,
     started: Timestamp,
     deadline: Option<Timestamp>,
@@ -410,11 +410,12 @@ impl Joining {
         self.is_over
     }
 
-    /// Returns each address that this process asks, and what it last answered.
-    pub(crate) fn responses(&self, now: Timestamp) -> Vec<(SeedName, SeedAnswer)> {
+    /// Returns whom this process asks, and what they last answered.
+    pub(crate) fn search(&self, now: Timestamp) -> Search {
         match &self.found_replicas {
+            // Before a conversion, a replica waits for fixed seeds as any member does.
             Some(found) if self.joiner.seeds.list().has_personal_seat() => found.clone(),
-            _ => self.joiner.seeds.responses(now),
+            _ => Search::Seeds(self.joiner.seeds.responses(now)),
         }
     }
 
@@ -473,10 +474,10 @@ impl Joining {
             return;
         }
         self.notify_at = now + NOTIFY_AFTER;
-        let seeds = self.responses(now);
+        let search = self.search(now);
         let waiting = Event::Waiting {
-            refusal: self.rejection_to_report(&seeds).or_else(|| self.bootstrap.outdated.clone()),
-            seeds,
+            refusal: self.rejection_to_report(&search).or_else(|| self.bootstrap.outdated.clone()),
+            search,
         };
         if self.last_notified.as_ref() != Some(&waiting) {
             self.last_notified = Some(waiting.clone());
@@ -486,8 +487,9 @@ impl Joining {
 
     /// Returns the last rejection, unless it would mislead. With mismatched transport settings,
     /// the cluster reports us as unreachable, but the mismatch is the real cause.
-    fn rejection_to_report(&self, seeds: &[(SeedName, SeedAnswer)]) -> Option<JoinRefusal> {
-        let is_mismatch = seeds.iter().any(|(_, response)| matches!(response, SeedAnswer::Misfit(_)));
+    fn rejection_to_report(&self, search: &Search) -> Option<JoinRefusal> {
+        let is_mismatch =
+            search.answers().iter().any(|(_, response)| matches!(response, SeedAnswer::Misfit(_)));
         let is_known_better =
             |rejection: &&JoinRefusal| is_mismatch && matches!(rejection, JoinRefusal::Unreachable(_));
         self.rejection.as_ref().filter(|rejection| !is_known_better(rejection)).cloned()
@@ -495,10 +497,10 @@ impl Joining {
 
     fn fail(&mut self, now: Timestamp) {
         self.is_over = true;
-        let seeds = self.responses(now);
+        let search = self.search(now);
         self.outcome = Some(JoinOutcome::Failed(JoinFailure {
-            refusal: self.rejection_to_report(&seeds),
-            seeds,
+            refusal: self.rejection_to_report(&search),
+            search,
             tried_for: now.since(self.started),
         }));
     }

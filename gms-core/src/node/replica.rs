@@ -16,7 +16,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::{Timing, TimingOverrides};
-use crate::event::ExclusionCause;
+use crate::event::{ExclusionCause, Search, SeedAnswer};
 use crate::io::Input;
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, canonical};
@@ -37,9 +37,8 @@ use crate::membership::replicas::{ReplicaSetup, ReplicaStep, unattended};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
-use crate::seeds::label::Label;
 use crate::seeds::personal::{Mode, Origin};
-use crate::seeds::{SeedList, SeedName};
+use crate::seeds::{AnyOf, SeedList, SeedName};
 use crate::snapshot::Memo;
 use crate::snapshot::durable::Storage;
 use crate::time::Timestamp;
@@ -138,10 +137,14 @@ impl Replica {
 
     fn census(&self) -> Census {
         Census {
-            hosts: Label::AnyOf(&self.setup.hosts).into_name(),
+            hosts: AnyOf::new(&self.setup.hosts),
             answering: self.discovery.responses().map(|(addr, _)| addr).collect(),
             doubts: Doubts { silent: self.discovery.unanswered(), is_unlisted: !self.discovery.leads_here() },
         }
+    }
+
+    fn search(&self, found: Vec<(SeedName, SeedAnswer)>) -> Search {
+        Search::of_replica(&self.setup.hosts, self.discovery.listed(), self.discovery.own, found)
     }
 
     fn ask_round(
@@ -195,7 +198,7 @@ impl Replica {
             let interval = (joiner.timing.member_timeout / 5).min(ROUND_MAX);
             self.ask_round(now, (&joiner.timing, interval), &joiner.seeds, out);
             self.founding.share_roll_call(now, joiner, &self.discovery, out);
-            joining.found_replicas = Some(self.discovery.summary());
+            joining.found_replicas = Some(self.search(self.discovery.summary()));
         }
         let (list, discovery) = (joiner.seeds.list(), &self.discovery);
         let wants_durable = Storage::of(&joiner.me).wants_durable;
@@ -336,8 +339,9 @@ impl Node {
     pub(crate) fn become_replica(&mut self, mut replica: Box<Replica>, stored: Option<SeedList>) {
         let Phase::Joining(joining) = &mut self.phase else { return };
         joining.joiner.seeds.set_personal_seat(replica.setup.seat.clone());
-        (joining.may_bootstrap, joining.found_replicas) = (false, Some(Vec::new()));
+        joining.may_bootstrap = false;
         replica.discovery.own = canonical(self.me.endpoint.addr);
+        joining.found_replicas = Some(replica.search(Vec::new()));
         replica.discovery.forget_scouts();
         replica.site.inherit(self.last_snapshot.as_ref().and_then(|it| Some(it.last_lease?.cluster)));
         // A cluster that has decided its end has nothing left to offer.
@@ -404,7 +408,7 @@ impl Node {
             return;
         };
         if let Phase::Joining(joining) = &mut self.phase {
-            joining.found_replicas = Some(replica.discovery.summary());
+            joining.found_replicas = Some(replica.search(replica.discovery.summary()));
             replica.choose_cluster(self.now, joining);
             if !replica.discovery.is_stranger(&addr) {
                 replica.consider_list(joining.joiner.seeds.list(), info);

@@ -744,12 +744,7 @@ impl Driver {
         if !self.engine.is_running() || self.ended.is_some() {
             return;
         }
-        let mut reason = self.retry_if_moved(now, reason);
-        if let StopReason::JoinFailed(failure) = &mut reason
-            && let Some(search) = self.search(&failure.seeds)
-        {
-            failure.seeds = search.into_seeds();
-        }
+        let reason = self.retry_if_moved(now, reason);
         let failure = match &reason {
             StopReason::JoinFailed(failure) => Some(format!("{failure:#}")),
             _ => None,

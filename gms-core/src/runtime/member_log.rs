@@ -48,10 +48,10 @@ impl MemberLog {
         match event {
             // The subscriber may be what panicked.
             _ if std::thread::panicking() => {}
-            Event::Waiting { seeds, refusal } if lines::is_outdated(refusal.as_ref(), seeds) => {}
-            Event::Waiting { seeds, refusal } => {
-                if let Some((_, why)) = shared.why_outside(seeds, refusal.as_ref()) {
-                    tracing::warn!(target: "gms::event", member, "{}", escape(&lines::waiting_for(seeds, &why)));
+            Event::Waiting { search, refusal } if lines::is_outdated(refusal.as_ref(), search) => {}
+            Event::Waiting { search, refusal } => {
+                if let Some((_, why)) = shared.why_outside(search, refusal.as_ref()) {
+                    tracing::warn!(target: "gms::event", member, "{}", escape(&lines::waiting_for(search, &why)));
                 }
             }
             Event::SeedMisfit { seed, answer } => {

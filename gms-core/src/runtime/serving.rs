@@ -15,7 +15,7 @@ use futures_core::Stream;
 use crate::clock;
 use crate::event::causes::{JoinCause, OwnSettings};
 use crate::event::status::PeerReport;
-use crate::event::{JoinRefusal, SeedAnswer};
+use crate::event::{JoinRefusal, Search};
 use crate::followers::list::MemberList;
 use crate::followers::serving::{Choice, service_key};
 use crate::io::CommandError;
@@ -25,7 +25,6 @@ use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::streams::followers::Following;
 use crate::runtime::streams::members::{Lists, NextLists};
-use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -244,10 +243,10 @@ impl Gms {
 
     pub(crate) fn why_outside(
         &self,
-        seeds: &[(SeedName, SeedAnswer)],
+        search: &Search,
         refusal: Option<&JoinRefusal>,
     ) -> Option<(JoinCause, String)> {
-        self.parts().0.why_outside(seeds, refusal)
+        self.parts().0.why_outside(search, refusal)
     }
 
     pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {

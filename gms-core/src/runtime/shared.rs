@@ -18,10 +18,9 @@ use tokio::sync::watch;
 use crate::clock;
 use crate::config::plain_name;
 use crate::event::causes::addresses::AdvertiseHint;
-use crate::event::causes::search::Search;
 use crate::event::causes::{Evidence, JoinCause, OwnSettings};
 use crate::event::status::PeerReport;
-use crate::event::{JoinRefusal, SeedAnswer};
+use crate::event::{JoinRefusal, Search};
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
 use crate::followers::list::MemberList;
@@ -36,7 +35,6 @@ use crate::runtime::observe::stats::{Counters, Stats};
 use crate::runtime::streams::choices::Choices;
 use crate::runtime::streams::events::Subscriptions;
 use crate::runtime::streams::followers::Followers;
-use crate::seeds::SeedName;
 use crate::time::{Timestamp, WallClock};
 use crate::transport::Transport;
 use crate::view::View;
@@ -176,14 +174,14 @@ impl Shared {
     /// Explains an event `Waiting`. Returns `None` for the wait of a replica, which has a line of its own.
     pub(super) fn why_outside(
         &self,
-        seeds: &[(SeedName, SeedAnswer)],
+        search: &Search,
         refusal: Option<&JoinRefusal>,
     ) -> Option<(JoinCause, String)> {
         // Before a conversion, a replica waits for fixed seeds as any member does.
-        let own = &OwnSettings { is_replica: Search::from_seeds(seeds).is_some(), ..self.own_settings() };
+        let own = &OwnSettings { is_replica: search.is_for_replicas(), ..self.own_settings() };
         let peers = self.peer_report.load();
         let stage = self.replica_report.load().as_ref().and_then(|it| it.stage());
-        let cause = JoinCause::of(&Evidence { own, seeds, refusal, clues: &peers.clues, stage });
+        let cause = JoinCause::of(&Evidence { own, search, refusal, clues: &peers.clues, stage });
         let usual = cause.advice(own).to_string();
         // The voters of a restarting cluster answer each other for a while, which needs no warning.
         let has_own_line =

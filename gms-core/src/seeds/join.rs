@@ -3,9 +3,11 @@
 //! The prefix `any:` on the first entry chooses replicas. The hard case is `any:7790`, which has
 //! always meant a seed on the host `any`, and still does.
 
+use std::fmt;
+
 use super::{SeedError, SeedList, SeedName};
 
-pub(super) const PREFIX: &str = "any:";
+const PREFIX: &str = "any:";
 /// One for each member of the largest cluster.
 const HOSTS_MAX: usize = 1024;
 
@@ -16,6 +18,26 @@ pub enum Join {
     Seeds(SeedList),
     /// Hosts that lead to replicas, sorted. There is at least one.
     Any(Vec<SeedName>),
+}
+
+/// The hosts of `--join any:`, for a message. It prints only the first, because there may be hundreds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AnyOf {
+    first: SeedName,
+    has_more: bool,
+}
+
+impl AnyOf {
+    /// Takes the hosts of a [`Join::Any`], of which there is at least one.
+    pub(crate) fn new(hosts: &[SeedName]) -> Self {
+        Self { first: hosts[0].clone(), has_more: hosts.len() > 1 }
+    }
+}
+
+impl fmt::Display for AnyOf {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PREFIX}{}{}", self.first, if self.has_more { ",…" } else { "" })
+    }
 }
 
 /// Parses the entries of `--join`.
@@ -46,7 +68,7 @@ pub fn parse_join(entries: &[impl AsRef<str>]) -> Result<Join, SeedError> {
     }
 }
 
-pub(super) fn after_prefix(entry: &str) -> Option<&str> {
+fn after_prefix(entry: &str) -> Option<&str> {
     let (prefix, rest) = entry.trim().split_at_checked(PREFIX.len())?;
     let is_port = rest.parse::<u64>().is_ok();
     (prefix.eq_ignore_ascii_case(PREFIX) && !is_port).then_some(rest)
@@ -72,6 +94,12 @@ mod tests {
             assert_eq!(parse_join(&[list]), parse_join(&["a", "b:1"]));
         }
         assert!(parse_join(&["a,,b"]).is_err() && parse_join(&[""]).is_err() && parse_join(&[","]).is_err());
+    }
+
+    #[test]
+    fn a_message_names_the_first_host() {
+        assert_eq!(AnyOf::new(&[name("a")]).to_string(), "any:a:7790");
+        assert_eq!(AnyOf::new(&[name("a"), name("b")]).to_string(), "any:a:7790,…");
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Converts the core's events into those of the API, with members' names in place of their ids.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::SystemTime;
 
 use gms_core::event::{
-    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, Removed, SeedAnswer, StopReason,
-    Subject, ViewChange, advice,
+    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, Removed, Search, SeedAnswer,
+    StopReason, Subject, ViewChange, advice,
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::internal::{
@@ -15,7 +16,6 @@ use gms_core::internal::{
 };
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
-use gms_core::seeds::SeedName;
 use gms_core::view::View;
 
 use super::names::Names;
@@ -80,12 +80,12 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
         Core::HandoverAsked { role, token } => Kind::HandoverAsked(turn(role, token)),
         Core::LeaseStarted { token } => Kind::LeaseStarted { token: token.0 },
         Core::LeaseEnded { token } => Kind::LeaseEnded { token: token.0 },
-        Core::Waiting { seeds, refusal } => Kind::Waiting {
-            seeds: replies(seeds),
+        Core::Waiting { search, refusal } => Kind::Waiting {
+            seeds: seed_replies(search, &OwnSettings::default()),
             refusal: refusal.as_ref().map(ToString::to_string),
             unreachable: refusal.as_ref().and_then(unreachable_address),
-            advice: advice(seeds),
-            routine: is_outdated(refusal.as_ref(), seeds).then_some(true),
+            advice: advice(search),
+            routine: is_outdated(refusal.as_ref(), search).then_some(true),
         },
         Core::JoinerRefused { joiner, address, reason } => Kind::JoinerRefused {
             member: name(joiner),
@@ -93,7 +93,7 @@ pub fn event_kind(event: &Core, names: &Names) -> Kind {
             reason: reason.to_string(),
             routine: (*reason == JoinRefusal::Isolated).then_some(true),
         },
-        Core::SeedMisfit { seed, answer } => Kind::SeedMisfit(reply(seed, answer)),
+        Core::SeedMisfit { seed, answer } => Kind::SeedMisfit(reply(seed, answer, &OwnSettings::default())),
         Core::AddressChanged { from, to, .. } => {
             Kind::AddressChanged { from: from.to_string(), to: to.to_string() }
         }
@@ -285,17 +285,24 @@ fn stopped(reason: &StopReason) -> Kind {
     Kind::Stopped {
         reason: variant_name(reason).into(),
         refusal: failure.map(|it| it.refusal.as_ref().map(ToString::to_string)),
-        seeds: failure.map(|it| replies(&it.seeds)),
+        seeds: failure.map(|it| seed_replies(&it.search, &OwnSettings::default())),
         tried_for_ms: failure.map(|it| whole_millis(it.tried_for)),
     }
 }
 
-fn replies(seeds: &[(SeedName, SeedAnswer)]) -> Vec<SeedReply> {
-    seeds.iter().map(|(seed, answer)| reply(seed, answer)).collect()
+/// The `seeds` of an event, with advice for the member that has the settings `own`.
+pub fn seed_replies(search: &Search, own: &OwnSettings) -> Vec<SeedReply> {
+    // The JSON has only this list, so the gist of a replica's search is its first entry.
+    let gist = match search {
+        Search::Replicas { hosts, gist, .. } => Some(reply(hosts, gist, own)),
+        Search::Seeds(_) => None,
+    };
+    let answers = search.answers().iter().map(|(seed, answer)| reply(seed, answer, own));
+    gist.into_iter().chain(answers).collect()
 }
 
-fn reply(seed: &SeedName, answer: &SeedAnswer) -> SeedReply {
-    let advice = answer.is_misfit().then(|| misfit(seed, answer, &OwnSettings::default()));
+fn reply(seed: &impl Display, answer: &SeedAnswer, own: &OwnSettings) -> SeedReply {
+    let advice = answer.is_misfit().then(|| misfit(seed, answer, own));
     SeedReply { seed: seed.to_string(), answer: answer.to_string(), advice }
 }
 

@@ -57,7 +57,7 @@ fn a_failed_join_says_what_seeds_answered() {
     world.start_changed(9, |setup| setup.config.join_timeout = Some(T * 24));
     world.pass(T * 30);
     let Some(StopReason::JoinFailed(failure)) = stop_reason(9) else { panic!("{:?}", events(9)) };
-    let answers: Vec<_> = failure.seeds.into_iter().map(|(_, answer)| answer).collect();
+    let answers: Vec<_> = failure.search.answers().iter().map(|(_, answer)| answer.clone()).collect();
     assert_eq!(answers, [SeedAnswer::Refused, SeedAnswer::NoAnswer, SeedAnswer::Refused]);
 }
 

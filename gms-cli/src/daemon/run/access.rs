@@ -8,8 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use gms_api::EventKind;
-use gms_core::event::{Event, Misfit, SeedAnswer, StopReason};
-use gms_core::seeds::SeedName;
+use gms_core::event::{Event, Misfit, Search, SeedAnswer, StopReason};
 use gms_udp::{Keys, Protection};
 
 use crate::args::{Place, RunArgs, TransportName};
@@ -115,8 +114,8 @@ impl fmt::Display for OwnKey {
 impl OwnKey {
     /// Names this member's key in the event that it waits because a seed has another one.
     pub(super) fn advise(&self, event: &Event, described: &mut EventKind) {
-        if let (Event::Waiting { seeds, .. }, EventKind::Waiting { advice, .. }) = (event, described)
-            && any_has_another_key(seeds)
+        if let (Event::Waiting { search, .. }, EventKind::Waiting { advice, .. }) = (event, described)
+            && any_has_another_key(search)
         {
             advice.push_str(&format!("; {self}"));
         }
@@ -125,11 +124,11 @@ impl OwnKey {
 
 /// Whether a member ended because a seed has another key.
 pub(super) fn is_end_about_keys(reason: &StopReason) -> bool {
-    matches!(reason, StopReason::JoinFailed(failure) if any_has_another_key(&failure.seeds))
+    matches!(reason, StopReason::JoinFailed(failure) if any_has_another_key(&failure.search))
 }
 
-fn any_has_another_key(seeds: &[(SeedName, SeedAnswer)]) -> bool {
-    seeds.iter().any(|(_, answer)| *answer == SeedAnswer::Misfit(Misfit::Key))
+fn any_has_another_key(search: &Search) -> bool {
+    search.answers().iter().any(|(_, answer)| *answer == SeedAnswer::Misfit(Misfit::Key))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ impl ReplicaLog {
 
     /// Whether the event only says that a replica waits. The member itself logs what for.
     pub(super) fn is_logged_already(&self, event: &Event) -> bool {
-        matches!(event, Event::Waiting { seeds, refusal } if why_outside(&self.gms, seeds, refusal.as_ref()).is_none())
+        matches!(event, Event::Waiting { search, refusal } if why_outside(&self.gms, search, refusal.as_ref()).is_none())
     }
 
     /// Logs the voters, if the event completes a change of them.

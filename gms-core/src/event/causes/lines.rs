@@ -2,21 +2,16 @@
 
 use std::fmt::Display;
 
-use crate::event::{JoinRefusal, SeedAnswer};
-use crate::seeds::SeedName;
-use crate::seeds::join::{Join, parse_join};
+use crate::event::{JoinRefusal, Search, SeedAnswer};
 
 use super::OwnSettings;
 use super::mismatch::Mismatch;
 
-/// Says that a member waits to join, what each seed has answered, and `why` that is not enough.
+/// Says that a member waits to join, what the `seeds` have answered, and `why` that is not enough.
 ///
-/// If a seed `has_mismatch`, `why` names it. The answers would repeat that for each seed, less exactly.
-pub fn waiting(seeds: &[(impl Display, impl Display)], has_mismatch: bool, why: &str) -> String {
-    // A replica's first row stands for its `any:` as a whole.
-    let first = seeds.first().map(|(seed, _)| seed.to_string()).unwrap_or_default();
-    let is_replica = matches!(parse_join(first.split(',').next().as_slice()), Ok(Join::Any(_)));
-    if is_replica || has_mismatch {
+/// Pass no seeds for a replica, or if one has other settings. Their answers would only repeat `why`, less exactly.
+pub fn waiting(seeds: &[(impl Display, impl Display)], why: &str) -> String {
+    if seeds.is_empty() {
         return format!("waiting for a cluster: {why}");
     }
     let parts: Vec<String> = seeds.iter().map(|(seed, answer)| format!("{seed} {answer}")).collect();
@@ -24,13 +19,15 @@ pub fn waiting(seeds: &[(impl Display, impl Display)], has_mismatch: bool, why: 
 }
 
 /// The same for the core's own event.
-pub(crate) fn waiting_for(seeds: &[(SeedName, SeedAnswer)], why: &str) -> String {
-    waiting(seeds, seeds.iter().any(|(_, answer)| answer.is_misfit()), why)
+pub(crate) fn waiting_for(search: &Search, why: &str) -> String {
+    let has_mismatch = search.answers().iter().any(|(_, answer)| answer.is_misfit());
+    let seeds = if search.is_for_replicas() || has_mismatch { &[] } else { search.answers() };
+    waiting(seeds, why)
 }
 
 /// Whether a joiner was refused for want of a majority that the cluster has by now. Its next request gets in.
-pub fn is_outdated(refusal: Option<&JoinRefusal>, seeds: &[(SeedName, SeedAnswer)]) -> bool {
-    refusal == Some(&JoinRefusal::Isolated) && super::coordinator(seeds).is_some()
+pub fn is_outdated(refusal: Option<&JoinRefusal>, search: &Search) -> bool {
+    refusal == Some(&JoinRefusal::Isolated) && super::coordinator(search.answers()).is_some()
 }
 
 /// Says that a process with other settings answers at a listed address, and what to do.

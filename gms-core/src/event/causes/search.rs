@@ -1,82 +1,82 @@
-//! What a *replica*, a member whose cluster chooses its own voters, has found at `--join any:`.
+//! What a process outside its cluster has found at the addresses of its `--join`.
 //!
-//! [`Event::Waiting`](crate::event::Event::Waiting) and [`JoinFailure`](crate::event::JoinFailure) have only a list
-//! of seeds, and public types can't grow. So users get a [`Search`] as such a list, whose first row
-//! sums up the others. Only this module knows that layout.
+//! Fixed seeds are a short list, and each answer counts. A *replica*, a member whose cluster chooses its own
+//! voters, asks a pool of addresses that keeps changing. So its search has a sample of the answers, and their gist.
 
-#[cfg(feature = "runtime")]
 use std::net::SocketAddr;
 
-use crate::seeds::SeedName;
-#[cfg(feature = "runtime")]
-use crate::seeds::label::Label;
-
 use crate::event::SeedAnswer;
+use crate::seeds::{AnyOf, SeedName};
 
-/// The result of a replica's search for a cluster.
+/// Whom a process has asked for a cluster, and what they last answered.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Search {
-    /// Stands for all hosts of `--join any:`.
-    pub(super) hosts: SeedName,
-    /// The answer that best explains the wait.
-    pub(crate) gist: SeedAnswer,
-    /// A few addresses, and what each last answered.
-    pub(crate) answers: Vec<(SeedName, SeedAnswer)>,
+pub enum Search {
+    /// Each fixed seed, with its answer.
+    Seeds(Vec<(SeedName, SeedAnswer)>),
+    /// The search of a replica.
+    #[non_exhaustive]
+    Replicas {
+        /// The hosts of its `--join any:`.
+        hosts: AnyOf,
+        /// The answer that best explains the wait.
+        gist: SeedAnswer,
+        /// A few addresses, each with its answer.
+        found: Vec<(SeedName, SeedAnswer)>,
+    },
 }
 
 impl Search {
-    /// Sums up the `answers` that the replica at `own` got. Its `hosts` resolve to `listed`.
-    #[cfg(feature = "runtime")]
-    pub(crate) fn new(
+    /// Sums up what the replica at `own` has `found`. Its `hosts` resolve to `listed`.
+    pub(crate) fn of_replica(
         hosts: &[SeedName],
         listed: &[SocketAddr],
         own: SocketAddr,
-        answers: Vec<(SeedName, SeedAnswer)>,
+        found: Vec<(SeedName, SeedAnswer)>,
     ) -> Self {
-        let of_processes = answers.iter().map(|(_, answer)| answer).filter(|answer| answer.is_from_process());
-        let gist = match of_processes
-            .min_by_key(|it| (!it.is_misfit(), !matches!(it, SeedAnswer::Coordinator(_))))
-        {
+        let of_processes = found.iter().map(|(_, answer)| answer).filter(|answer| answer.is_from_process());
+        let best = of_processes.min_by_key(|it| (!it.is_misfit(), !matches!(it, SeedAnswer::Coordinator(_))));
+        let gist = match best {
             Some(best) => best.clone(),
             None if listed.is_empty() => SeedAnswer::Unresolved,
             None if listed.contains(&own) => SeedAnswer::ThisProcess,
             None => SeedAnswer::NoAnswer,
         };
-        Self { hosts: Label::AnyOf(hosts).into_name(), gist, answers }
+        Self::Replicas { hosts: AnyOf::new(hosts), gist, found }
     }
 
-    /// Returns the `seeds` of an event or a failure.
-    #[cfg(feature = "runtime")]
-    pub(crate) fn into_seeds(self) -> Vec<(SeedName, SeedAnswer)> {
-        [(self.hosts, self.gist)].into_iter().chain(self.answers).collect()
+    /// Returns the addresses, each with its last answer.
+    pub fn answers(&self) -> &[(SeedName, SeedAnswer)] {
+        match self {
+            Self::Seeds(answers) | Self::Replicas { found: answers, .. } => answers,
+        }
     }
 
-    /// Returns the search in those `seeds`, or `None` if they are fixed seeds.
-    pub(crate) fn from_seeds(seeds: &[(SeedName, SeedAnswer)]) -> Option<Self> {
-        let ((hosts, gist), answers) = seeds.split_first()?;
-        hosts.is_any().then(|| Self { hosts: hosts.clone(), gist: gist.clone(), answers: answers.to_vec() })
+    /// Whether this is the search of a replica.
+    pub const fn is_for_replicas(&self) -> bool {
+        matches!(self, Self::Replicas { .. })
     }
 }
 
-#[cfg(all(test, feature = "runtime"))]
+#[cfg(test)]
 mod tests {
     use super::*;
+    use crate::event::Misfit;
     use crate::testing::{addr, name, seed};
+    use SeedAnswer::{Coordinator, NoAnswer, NotInCluster, Refused, ThisProcess, Unresolved};
 
     #[test]
-    fn users_get_the_gist_as_the_first_seed() {
-        let answers = vec![(seed(1), SeedAnswer::NotInCluster), (seed(2), SeedAnswer::Coordinator(addr(2)))];
-        let search = Search::new(&[name("a"), name("b")], &[addr(1)], addr(0), answers.clone());
-        let seeds = search.clone().into_seeds();
-        assert_eq!(
-            (seeds[0].0.as_str(), &seeds[0].1, &seeds[1..]),
-            ("any:a:7790,…", &answers[1].1, &answers[..])
-        );
-        assert_eq!(Search::from_seeds(&seeds), Some(search));
-        assert_eq!(
-            Search::from_seeds(&[(name("any"), SeedAnswer::NoAnswer)]),
-            None,
-            "a seed on the host `any`"
-        );
+    fn the_gist_is_the_answer_that_explains_most() {
+        let other_key = SeedAnswer::Misfit(Misfit::Key);
+        for (listed, answers, gist) in [
+            (&[][..], vec![], Unresolved),
+            (&[addr(1)], vec![Refused], NoAnswer),
+            (&[addr(0), addr(1)], vec![Refused], ThisProcess),
+            (&[addr(1)], vec![NotInCluster, Coordinator(addr(2))], Coordinator(addr(2))),
+            (&[addr(1)], vec![Coordinator(addr(2)), other_key.clone()], other_key),
+        ] {
+            let found: Vec<_> = (1..).map(seed).zip(answers).collect();
+            let search = Search::of_replica(&[name("a")], listed, addr(0), found.clone());
+            assert_eq!(search, Search::Replicas { hosts: AnyOf::new(&[name("a")]), gist, found });
+        }
     }
 }

@@ -16,8 +16,8 @@ fn own(is_members_only: bool) -> OwnSettings {
 }
 
 fn cause(own: &OwnSettings, answers: &[SeedAnswer], change: impl Fn(Evidence<'_>) -> JoinCause) -> JoinCause {
-    let seeds: Vec<_> = (0..).map(seed).zip(answers.to_vec()).collect();
-    change(Evidence { own, seeds: &seeds, refusal: None, clues: &Clues::default(), stage: None })
+    let search = &Search::Seeds((0..).map(seed).zip(answers.to_vec()).collect());
+    change(Evidence { own, search, refusal: None, clues: &Clues::default(), stage: None })
 }
 
 fn plainly(evidence: Evidence<'_>) -> JoinCause {

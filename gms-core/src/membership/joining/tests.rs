@@ -421,8 +421,8 @@ fn a_final_refusal_ends_joining() {
         let mut test = asked();
         test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
         let answers = [SeedAnswer::Coordinator(addr(6)), SeedAnswer::NotInCluster, SeedAnswer::NotInCluster];
-        let (seeds, tried_for) = (by_seed(answers), Duration::from_millis(20));
-        assert_eq!(test.failure(), JoinFailure { refusal: Some(refusal), seeds, tried_for });
+        let (search, tried_for) = (Search::Seeds(by_seed(answers)), Duration::from_millis(20));
+        assert_eq!(test.failure(), JoinFailure { refusal: Some(refusal), search, tried_for });
     }
 }
 
@@ -473,8 +473,9 @@ fn joining_ends_only_with_a_timeout() {
     test.passes(24_999);
     assert_eq!(test.joining.outcome(), None);
     test.passes(25_000);
-    let seeds = by_seed([SeedAnswer::NoAnswer, SeedAnswer::Misfit(misfit), SeedAnswer::Refused]);
-    assert_eq!(test.failure(), JoinFailure { refusal: None, seeds, tried_for: Duration::from_secs(24) });
+    let search =
+        Search::Seeds(by_seed([SeedAnswer::NoAnswer, SeedAnswer::Misfit(misfit), SeedAnswer::Refused]));
+    assert_eq!(test.failure(), JoinFailure { refusal: None, search, tried_for: Duration::from_secs(24) });
     test.out.drain();
     test.passes(26_000);
     assert_eq!(test.out.drain(), []);
@@ -491,7 +492,7 @@ fn whoever_does_not_understand_the_cluster_is_told_so() {
     test.joining.joiner.seeds.note_mismatch(at(24_000), addr(1), Misfit::Key);
     test.passes(25_000);
     let failure = test.failure();
-    assert_eq!((failure.refusal, &failure.seeds[1].1), (None, &SeedAnswer::Misfit(Misfit::Key)));
+    assert_eq!((failure.refusal, &failure.search.answers()[1].1), (None, &SeedAnswer::Misfit(Misfit::Key)));
 }
 
 #[test]
@@ -500,10 +501,10 @@ fn a_process_that_waits_says_for_what() {
     let told = |test: &mut Fixture, now| {
         test.passes(now);
         let events = test.out.drain().into_iter().filter_map(pick!(Action::Output(Output::Event(it)) => it));
-        events.filter_map(pick!(Event::Waiting { seeds, refusal } => (seeds, refusal))).collect::<Vec<_>>()
+        events.filter_map(pick!(Event::Waiting { search, refusal } => (search, refusal))).collect::<Vec<_>>()
     };
     assert_eq!(told(&mut test, 2_999), []);
-    let answers = |first| by_seed([first, SeedAnswer::ThisProcess, SeedAnswer::NoAnswer]);
+    let answers = |first| Search::Seeds(by_seed([first, SeedAnswer::ThisProcess, SeedAnswer::NoAnswer]));
     assert_eq!(told(&mut test, 3_000), [(answers(SeedAnswer::NoAnswer), None)]);
     assert_eq!(told(&mut test, 5_000), [], "that is no news");
     test.answers(5_010, 0, stranger(0));

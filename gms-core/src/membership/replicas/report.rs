@@ -10,7 +10,7 @@ use crate::event::causes::addresses::named;
 use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;
-use crate::seeds::SeedName;
+use crate::seeds::{AnyOf, SeedName};
 use crate::time::Timestamp;
 
 pub use super::outsiders::Outsiders;
@@ -88,8 +88,7 @@ impl fmt::Display for LoopbackName {
 /// The addresses that a replica has asked, and their answers. It prints as a few sentences.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Census {
-    /// Stands for all hosts of `--join any:`.
-    pub(crate) hosts: SeedName,
+    pub(crate) hosts: AnyOf,
     pub(crate) answering: Vec<SocketAddr>,
     pub(crate) doubts: Doubts,
 }

@@ -30,8 +30,7 @@ use crate::io::{Command, Input, Output, Update};
 use crate::runtime::address::advertise;
 use crate::runtime::observe::seat_watch::SeatClaim;
 use crate::runtime::state_dir::Write;
-use crate::seeds::SeedName;
-use crate::seeds::label::Label;
+use crate::seeds::{AnyOf, SeedName};
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -243,15 +242,20 @@ impl Driver {
     fn warn_of_other_family(&mut self) {
         let bound = self.transport.endpoint().addr;
         let fits = |addr: &SocketAddr| addr.ip().is_loopback() || advertise::speaks(bound.ip(), addr.ip());
-        let seeds =
-            self.engine.node().seeds().names().iter().map(|name| ("voter", name, self.resolver.all_of(name)));
-        let hosts = self.engine.setup().replica.as_ref().map(|it| Label::AnyOf(&it.hosts).into_name());
-        let listed = hosts.iter().map(|hosts| ("--join", hosts, self.engine.listed()));
-        let out_of_reach = seeds.chain(listed).find(|(.., all)| !all.is_empty() && !all.iter().any(fits));
-        if let Some((kind, name, _)) = out_of_reach {
+        let seeds = self
+            .engine
+            .node()
+            .seeds()
+            .names()
+            .iter()
+            .map(|name| (format!("voter {name}"), self.resolver.all_of(name)));
+        let hosts = self.engine.setup().replica.as_ref().map(|it| AnyOf::new(&it.hosts));
+        let listed = hosts.iter().map(|hosts| (format!("--join {hosts}"), self.engine.listed()));
+        let out_of_reach = seeds.chain(listed).find(|(_, all)| !all.is_empty() && !all.iter().any(fits));
+        if let Some((name, _)) = out_of_reach {
             let (family, port) = (if bound.is_ipv4() { "IPv6" } else { "IPv4" }, bound.port());
             self.addresses.warn(format!(
-                "{kind} {name} has only {family}, and this member listens on {bound}: bind it to [::]:{port}"
+                "{name} has only {family}, and this member listens on {bound}: bind it to [::]:{port}"
             ));
         }
     }

@@ -14,8 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::causes::search::Search;
-use crate::event::{Event, JoinRefusal, SeedAnswer, State, ViewChange, Warning};
+use crate::event::{Event, JoinRefusal, Search, SeedAnswer, State, ViewChange, Warning};
 use crate::io::{Input, Update};
 use crate::member::Member;
 use crate::membership::replicas::ReplicaSetup;
@@ -201,15 +200,6 @@ impl Driver {
         listed
     }
 
-    /// Sums up the answers that a replica got. Returns `None` if they are those of fixed seeds.
-    pub(super) fn search(&self, answers: &[(SeedName, SeedAnswer)]) -> Option<Search> {
-        let hosts = &self.engine.setup().replica.as_ref()?.hosts;
-        // Before a conversion, a replica waits for fixed seeds as any member does.
-        let is_searching = self.engine.node().seeds().has_personal_seat();
-        is_searching
-            .then(|| Search::new(hosts, &self.engine.listed(), self.me.endpoint.addr, answers.to_vec()))
-    }
-
     /// Announces an event of a replica in its user's terms.
     pub(super) fn announce_for_replica(&mut self, now: Timestamp, mut event: Event) {
         self.release_view(now);
@@ -219,16 +209,12 @@ impl Driver {
                 report.unreachable.iter_mut().for_each(|seat| self.name_voter(seat));
             }
             Event::ClockDiffers { seed, .. } | Event::SeedMisfit { seed, .. } => self.name_voter(seed),
-            Event::Waiting { seeds, refusal } => {
-                if let Some(search) = self.search(seeds)
-                    && let Some(replica) = &mut self.replica
-                {
-                    // The rows change with each replica that comes or goes.
-                    let gist = (search.gist.clone(), refusal.clone());
-                    if replica.announced.replace(gist.clone()) == Some(gist) && refusal.is_none() {
-                        return;
-                    }
-                    *seeds = search.into_seeds();
+            Event::Waiting { search: Search::Replicas { gist, .. }, refusal } => {
+                // The answers change with each replica that comes or goes.
+                let news = (gist.clone(), refusal.clone());
+                let announced = self.replica.as_mut().and_then(|it| it.announced.replace(news.clone()));
+                if announced == Some(news) && refusal.is_none() {
+                    return;
                 }
             }
             _ => {}

@@ -6,8 +6,7 @@
 
 use std::time::Duration;
 
-use crate::event::{Event, JoinRefusal, SeedAnswer};
-use crate::seeds::SeedName;
+use crate::event::{Event, JoinRefusal, Search};
 use crate::time::Timestamp;
 
 use super::Driver;
@@ -18,7 +17,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(4);
 /// The last event `Waiting` of a member with fixed seeds, and the step that went with it.
 #[derive(Debug)]
 pub(super) struct LastWait {
-    seeds: Vec<(SeedName, SeedAnswer)>,
+    search: Search,
     refusal: Option<JoinRefusal>,
     step: Option<String>,
     next_look: Timestamp,
@@ -29,10 +28,10 @@ impl Driver {
     pub(super) fn note_wait(&mut self, now: Timestamp, event: &Event) {
         match event {
             // A replica's wait has a report of its own.
-            Event::Waiting { seeds, refusal } if self.engine.setup().replica.is_none() => {
+            Event::Waiting { search, refusal } if self.engine.setup().replica.is_none() => {
                 self.last_wait = Some(LastWait {
-                    step: self.step_for(seeds, refusal.as_ref()),
-                    seeds: seeds.clone(),
+                    step: self.step_for(search, refusal.as_ref()),
+                    search: search.clone(),
                     refusal: refusal.clone(),
                     next_look: now + LOOK_INTERVAL,
                 });
@@ -47,16 +46,17 @@ impl Driver {
         let status = self.engine.node().status(now);
         self.publish_peer_report(now, &status);
         // The node itself reports other answers.
-        let has_same_answers = status.seeds.iter().map(|it| &it.answer).eq(wait.seeds.iter().map(|it| &it.1));
-        if has_same_answers && self.step_for(&wait.seeds, wait.refusal.as_ref()) != wait.step {
-            return self.announce(now, Event::Waiting { seeds: wait.seeds, refusal: wait.refusal });
+        let has_same_answers =
+            status.seeds.iter().map(|it| &it.answer).eq(wait.search.answers().iter().map(|it| &it.1));
+        if has_same_answers && self.step_for(&wait.search, wait.refusal.as_ref()) != wait.step {
+            return self.announce(now, Event::Waiting { search: wait.search, refusal: wait.refusal });
         }
         wait.next_look = now + LOOK_INTERVAL;
         self.last_wait = Some(wait);
     }
 
-    fn step_for(&self, seeds: &[(SeedName, SeedAnswer)], refusal: Option<&JoinRefusal>) -> Option<String> {
-        let (cause, _) = self.shared.why_outside(seeds, refusal)?;
+    fn step_for(&self, search: &Search, refusal: Option<&JoinRefusal>) -> Option<String> {
+        let (cause, _) = self.shared.why_outside(search, refusal)?;
         Some(cause.advice(&self.shared.own_settings()).next)
     }
 }

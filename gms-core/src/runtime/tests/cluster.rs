@@ -254,7 +254,7 @@ async fn one_whose_seeds_do_not_answer_says_so() {
     let builder = builder(1).join_timeout(Duration::from_millis(300));
     let (gms, _events) = builder.start(network.bind(addr(1))).await.expect("it starts");
     match timeout(LONG, gms.joined()).await.expect("it gives up") {
-        Err(JoinError::Failed(failure)) => assert_eq!(failure.seeds[0].0, seed(0)),
+        Err(JoinError::Failed(failure)) => assert_eq!(failure.search.answers()[0].0, seed(0)),
         other => panic!("{other:?}"),
     }
     assert_matches!(gms.stopped().await, StopReason::JoinFailed(_));

@@ -119,10 +119,10 @@ async fn an_early_founding_knows_the_time() {
 /// Returns the advice for the next event `Waiting` in which seed 1 has answered.
 async fn next_advice(gms: &Gms, events: &mut EventStream) -> String {
     loop {
-        if let Event::Waiting { seeds, refusal } = events.next().await.expect("the member runs")
-            && seeds[1].1 == SeedAnswer::NotInCluster
+        if let Event::Waiting { search, refusal } = events.next().await.expect("the member runs")
+            && search.answers()[1].1 == SeedAnswer::NotInCluster
         {
-            return gms.why_outside(&seeds, refusal.as_ref()).expect("it is no replica").1;
+            return gms.why_outside(&search, refusal.as_ref()).expect("it is no replica").1;
         }
     }
 }

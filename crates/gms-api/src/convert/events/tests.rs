@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use gms_core::config::Timing;
 use gms_core::evidence::{Accusation, Finding, ProbeOutcome, Reason, VerifierReport};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
-use gms_core::seeds::SeedList;
+use gms_core::seeds::{SeedList, SeedName};
 use gms_core::view::{Change, Crashed, Founding, View};
 
 use gms_core::event::{Event, JoinRefusal, Removed};
@@ -131,8 +131,10 @@ fn every_event_has_the_documented_name_and_fields() {
     let quorum =
         QuorumReport { seeds_reachable: 1, seeds_needed: 2, seeds_total: 3, unreachable: Vec::new() };
     let contact = ContactReport { heard_from: Vec::new(), heard_by: Vec::new() };
-    let isolated =
-        |answer| Event::Waiting { seeds: vec![(seed(), answer)], refusal: Some(JoinRefusal::Isolated) };
+    let isolated = |answer| Event::Waiting {
+        search: Search::Seeds(vec![(seed(), answer)]),
+        refusal: Some(JoinRefusal::Isolated),
+    };
     for (event, expected) in [
         (Event::Joined { view: view.clone() }, "event me view token coordinator members digest"),
         (Event::Rejoined { view }, "event me view token coordinator members digest"),
@@ -164,9 +166,15 @@ fn every_event_has_the_documented_name_and_fields() {
         (Event::Paused { lasted: Duration::from_secs(1) }, "event me for_ms"),
         (Event::CoordinatorChanged { from: subject(), to: subject() }, "event me from to"),
         (Event::LeaseStarted { token: gms_core::Token(7) }, "event me token"),
-        (Event::Waiting { seeds: Vec::new(), refusal: None }, "event me seeds refusal advice"),
         (
-            Event::Waiting { seeds: Vec::new(), refusal: Some(JoinRefusal::Unreachable("[::1]:7".into())) },
+            Event::Waiting { search: Search::Seeds(Vec::new()), refusal: None },
+            "event me seeds refusal advice",
+        ),
+        (
+            Event::Waiting {
+                search: Search::Seeds(Vec::new()),
+                refusal: Some(JoinRefusal::Unreachable("[::1]:7".into())),
+            },
             "event me seeds refusal unreachable advice",
         ),
         (Event::Stopped { reason: StopReason::Left }, "event me reason"),

@@ -2,6 +2,7 @@
 //!
 //! The core decides that, for the log too. Status adds each voter's answer, and takes the problems that follow.
 
+use gms_core::event::Search;
 use gms_core::internal::{Advice, Evidence, JoinCause, OwnSettings, Wait};
 
 use super::majority::answer;
@@ -18,10 +19,11 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return;
     }
     let own = &OwnSettings { address: Some(facts.status.me.endpoint.addr), ..view.own_settings() };
-    let seeds = &Vec::from_iter(facts.status.seeds.iter().map(|it| (it.name.clone(), it.answer.clone())));
+    let answers = facts.status.seeds.iter().map(|it| (it.name.clone(), it.answer.clone()));
+    let search = &Search::Seeds(answers.collect());
     let stage = replica.stage();
     let cause =
-        JoinCause::of(&Evidence { own, seeds, refusal: facts.refusal, clues: &facts.peers.clues, stage });
+        JoinCause::of(&Evidence { own, search, refusal: facts.refusal, clues: &facts.peers.clues, stage });
     // A clash has its own words, and may come from an earlier incarnation.
     if matches!(cause, JoinCause::ReplicaWaits(_)) || replica.has_clashed {
         return waits_for_bootstrap(facts, grouping);

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use gms_core::Token;
-use gms_core::event::SeedAnswer;
+use gms_core::event::{Search, SeedAnswer};
 use gms_core::internal::{Advice, Clues, Evidence, JoinCause, Mismatch, OwnSettings, first_start_step};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
@@ -220,9 +220,10 @@ pub(super) fn judge(here: Here<'_>, question: &Question, seeds: &[Seed], heard: 
 /// Returns the member's own advice, if a wrong port in `--join` explains why no member answers.
 fn wrong_port(here: Here<'_>, question: &Question) -> Option<Advice> {
     let own = OwnSettings { address: Some(here.advertised), ..OwnSettings::default() };
-    let seeds: Vec<_> = question.seeds.names().iter().map(|it| (it.clone(), SeedAnswer::NoAnswer)).collect();
+    let answers = question.seeds.names().iter().map(|it| (it.clone(), SeedAnswer::NoAnswer));
+    let search = Search::Seeds(answers.collect());
     let evidence =
-        Evidence { own: &own, seeds: &seeds, refusal: None, clues: &Clues::default(), stage: None };
+        Evidence { own: &own, search: &search, refusal: None, clues: &Clues::default(), stage: None };
     let cause = JoinCause::of(&evidence);
     matches!(cause, JoinCause::WrongPort(_)).then(|| cause.advice(&own))
 }
