@@ -37,7 +37,7 @@ use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
 use crate::membership::seed_change;
 use crate::membership::seed_plan::Target;
-use crate::membership::seed_table::{Guest, Rivals, SeedTable};
+use crate::membership::seed_table::{ChannelsSeen, Guest, Rivals, SeedTable};
 use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::seeds::SeedProgress;
@@ -80,6 +80,8 @@ pub struct Node {
     last_guest: Option<Guest>,
     /// Set once the node has stopped.
     last_rivals: Rivals,
+    /// Set once a node has stopped without joining.
+    last_channels: ChannelsSeen,
     me: Member,
     now: Timestamp,
     rng: fastrand::Rng,
@@ -158,6 +160,7 @@ impl Node {
             removed_from: None,
             last_guest: None,
             last_rivals: Rivals::default(),
+            last_channels: ChannelsSeen::default(),
             me,
             now,
             rng,
@@ -193,6 +196,7 @@ impl Node {
         let Phase::Joining(joining) = &mut self.phase else { return };
         joining.poll_within(timing.member_timeout);
         joining.joiner.seeds.resume_rivals(previous.last_rivals.clone());
+        joining.joiner.seeds.channels_seen = previous.last_channels;
         if let Some(guest) = &previous.last_guest {
             joining.joiner.seeds.resume_guest(self.now, guest.clone(), previous.seeds());
         }
@@ -404,21 +408,12 @@ impl Node {
         self.drain_actions();
         let view = self.view().map(|view| view.id());
         self.end_lease();
-        // Our address or directory has changed. `ExclusionCause` has no variant for that, and adding one
-        // would break the public API. The preceding event or the log has the reason.
+        // Our address or directory has changed. The JSON's `cause` has no word for that, so the
+        // preceding event or the log has the reason.
         self.outputs
             .extend(view.map(|view| Output::Event(Event::Excluded { view, cause: ExclusionCause::Unknown })));
         self.end(if view.is_some() { State::Excluded } else { State::Joining });
         self.outputs.push_back(Output::Ended(StopReason::LetGo));
-    }
-
-    /// Returns who must take part in founding a cluster, while this process is in none.
-    #[cfg(feature = "runtime")]
-    pub(crate) fn founders(&self) -> Option<crate::seeds::founders::Founders> {
-        match &self.phase {
-            Phase::Joining(joining) => Some(joining.joiner.seeds.founders()),
-            Phase::InView(_) | Phase::Stopped(..) => None,
-        }
     }
 
     /// Whether the next incarnation would know that the list of voters has worked.
@@ -544,6 +539,9 @@ impl Node {
     fn end(&mut self, state: State) {
         self.me = self.me().clone();
         self.last_guest = self.seed_table().and_then(|table| table.guest.clone());
+        if self.view().is_none() {
+            self.last_channels = self.seed_table().map_or_default(|table| table.channels_seen);
+        }
         self.last_rivals = match &self.phase {
             Phase::Joining(joining) => joining.joiner.seeds.rivals(None),
             Phase::InView(member) => member.seeds.rivals(Some(&member.facts)),

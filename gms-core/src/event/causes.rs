@@ -8,7 +8,7 @@
 //! `of` tries them from the most certain to the least.
 //!
 //! The transports report a wrong key, certificate, transport or network as a `Misfit`, and the seed table
-//! turns each reply into a [`SeedAnswer`]. This module only reads those.
+//! turns the replies into [`SeedAnswer`]s and [`Clues`]. This module only reads those.
 //!
 //! To add a cause, add a variant. The compiler then asks for its words, and warns until `of` returns it.
 //!
@@ -18,7 +18,6 @@
 //! | [`founding`] | nothing: it words what a new list waits for |
 //! | [`mismatch`] | the setting in which another process differs |
 //! | [`lists`] | which of two `--join` lists is right |
-//! | `overheard` | blocked UDP, and collects the messages for `lists` |
 //! | `outsider` | an advertised address behind NAT. That looks like a firewall, so its hint goes before a cause's step |
 //! | [`refusals`] | nothing: it words what the cluster has said |
 //!
@@ -32,8 +31,6 @@ pub(crate) mod lists;
 pub(crate) mod mismatch;
 #[cfg(feature = "runtime")]
 pub(crate) mod outsider;
-#[cfg(feature = "runtime")]
-pub(crate) mod overheard;
 mod refusals;
 pub(crate) mod search;
 #[cfg(test)]

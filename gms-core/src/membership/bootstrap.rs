@@ -28,7 +28,7 @@ use crate::view::{Founding, View};
 
 use super::admission;
 use super::joiner::Joiner;
-use super::seed_table::{Channel, Occupant};
+use super::seed_table::{Channel, Occupant, RefusedVoter};
 
 /// A new cluster's first view and its startup grace period.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,6 +60,8 @@ pub(super) struct Bootstrap {
     asked_seats: Vec<usize>,
     /// Set if the last attempt left a seed out because its wire (protocol) version is too old.
     pub(super) outdated: Option<JoinRefusal>,
+    /// The last seed that an attempt has refused, until the caller takes it.
+    pub(super) refused: Option<RefusedVoter>,
 }
 
 impl Bootstrap {
@@ -131,9 +133,10 @@ impl Bootstrap {
         let (companions, old): (Vec<_>, Vec<_>) =
             companions.into_iter().partition(|it| it.member.wire.newest >= floor);
         let agreed = common_timing(joiner, &companions);
-        let members = compatible(joiner, &agreed, &companions, out);
+        let (members, refused) = compatible(now, joiner, &agreed, &companions, out);
         self.outdated =
             old.first().map(|it| JoinRefusal::WireVersion { joiner: it.member.wire, cluster: floor });
+        self.refused = refused;
         // A seed of 0.1.11 that knows a rival answers like any other, but sends no join request.
         if !seeds.may_found_with(members.len()) {
             self.due = Some(self.next_request_at);
@@ -228,9 +231,16 @@ fn common_timing(joiner: &Joiner, companions: &[&Companion]) -> Timing {
     [last, compatible].iter().find_map(|inherited| set.or(inherited).resolve().ok()).unwrap_or(common)
 }
 
-/// Returns this process and the seeds that are compatible with it. Rejects the others.
-fn compatible(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: &mut Outbox) -> Vec<Member> {
+/// Returns this process and the seeds that are compatible with it. Rejects the others, and returns the last.
+fn compatible(
+    now: Timestamp,
+    joiner: &Joiner,
+    agreed: &Timing,
+    companions: &[&Companion],
+    out: &mut Outbox,
+) -> (Vec<Member>, Option<RefusedVoter>) {
     let mut members = vec![joiner.me.clone()];
+    let mut refused = None;
     for Companion { member, timing } in companions {
         let refusal = admission::of_release(member)
             .or_else(|| timing.conflict(agreed).map(JoinRefusal::Timing))
@@ -238,15 +248,13 @@ fn compatible(joiner: &Joiner, agreed: &Timing, companions: &[&Companion], out: 
         match refusal {
             None => members.push(member.clone()),
             Some(reason) => {
-                out.frame_to(
-                    member.endpoint.check_addr,
-                    member.id.short(),
-                    FrameBody::JoinRefused { reason },
-                );
+                let address = member.endpoint.check_addr;
+                refused = Some(RefusedVoter { at: now, address, reason: reason.clone() });
+                out.frame_to(address, member.id.short(), FrameBody::JoinRefused { reason });
             }
         }
     }
-    members
+    (members, refused)
 }
 
 fn first_view(

@@ -210,6 +210,10 @@ impl Joining {
         out: &mut Outbox,
     ) {
         self.joiner.seeds.note_channel(info, channel);
+        // A redirect answers no question, so it shows nothing about the way back.
+        if info.asked != Asked::default() {
+            self.joiner.seeds.channels_seen.note(now, channel);
+        }
         if let Some(request) = &mut self.request {
             request.handle_cluster_info(info);
         }
@@ -445,6 +449,9 @@ impl Joining {
         if let Some(first) = self.bootstrap.advance(now, &self.joiner, &mut self.rng, out) {
             self.outcome = Some(JoinOutcome::Bootstrapped(Box::new(first)));
             self.is_over = true;
+        }
+        if let Some(voter) = self.bootstrap.refused.take() {
+            self.joiner.seeds.refused_voter = Some(voter);
         }
     }
 

@@ -13,6 +13,7 @@
 
 mod addresses;
 mod callers;
+mod clues;
 mod configured;
 mod founding;
 mod guest;
@@ -40,6 +41,7 @@ use seed::{Heard, Responder, SecondCluster, Seed};
 use stance::Stance;
 
 pub(crate) use callers::Rivals;
+pub(crate) use clues::{ChannelsSeen, RefusedVoter};
 pub(crate) use guest::Guest;
 #[cfg(feature = "runtime")]
 pub(crate) use polling::discovery_request;
@@ -112,6 +114,10 @@ pub(crate) struct SeedTable {
     numbered_at: Timestamp,
     others: Vec<Heard>,
     polling: Polling,
+    /// The lists of the processes that have asked this joiner, and when.
+    askers: Vec<(Timestamp, SeedList)>,
+    pub(crate) channels_seen: ChannelsSeen,
+    pub(crate) refused_voter: Option<RefusedVoter>,
     largest_token: Token,
 }
 
@@ -146,6 +152,9 @@ impl SeedTable {
             numbered_at: Timestamp::ZERO,
             others: Vec::new(),
             polling: Polling::default(),
+            askers: Vec::new(),
+            channels_seen: ChannelsSeen::default(),
+            refused_voter: None,
             largest_token: Token::NONE,
         };
         table.adopt(Timestamp::ZERO, list);
@@ -319,6 +328,7 @@ impl SeedTable {
         let cluster = info.membership.as_ref().map(|membership| membership.cluster);
         seed.responder = Some(Responder { asked, id: info.sender, cluster });
         seed.heard = heard;
+        seed.distant = is_distant.then(|| Box::new(Heard { at: now, asked, info: info.clone() }));
         seed.is_rival = is_rival;
         let since = seed.second_cluster.take().map_or(now, |second| second.since);
         // Replicas that a fixed seed meets are being converted, or have their own report.
@@ -368,6 +378,7 @@ impl SeedTable {
             seed.answer = response;
             seed.responded_at = now;
             seed.heard = None;
+            seed.distant = None;
             seed.is_rival = false;
             seed.second_cluster = None;
         }

@@ -32,6 +32,7 @@ impl Node {
                             (&cluster_name, &seeds, padding),
                             &mut self.out,
                         );
+                        table.note_asker(self.now, seeds);
                     }
                     DatagramBody::Coordinator(info) => {
                         joining.handle_cluster_info(self.now, &info, Channel::Datagram, &mut self.out);
@@ -85,7 +86,8 @@ impl Node {
             FrameBody::FindCoordinator { asker, asked, .. } if asker == self.me.id => {
                 joining.handle_own_question(self.now, asked, &mut self.out);
             }
-            FrameBody::FindCoordinator { asker, asked, .. } => {
+            FrameBody::FindCoordinator { asker, asked, seeds, .. } => {
+                joining.joiner.seeds.note_asker(self.now, seeds);
                 let info = joining.joiner.describe(self.now, asked);
                 self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
             }

@@ -1,5 +1,6 @@
 //! Collects what `gms status` needs to know of the peers. It runs on request, and costs an idle member nothing.
 
+use crate::event::causes::Clues;
 use crate::event::status::PeerReport;
 use crate::facts::contacts::Record;
 
@@ -7,7 +8,8 @@ use super::{Node, Phase};
 
 impl Node {
     pub(crate) fn peer_report(&self) -> PeerReport {
-        let Phase::InView(member) = &self.phase else { return PeerReport::default() };
+        let clues = self.clues();
+        let Phase::InView(member) = &self.phase else { return PeerReport { clues, ..PeerReport::default() } };
         let facts = &member.facts;
         // The roster may be a step behind the view.
         let held = self.roster.held().filter(|it| facts.view.by_name(&it.name).is_none());
@@ -20,8 +22,20 @@ impl Node {
             may_be_cut_off: self.roster.unreached().next().is_some(),
             lossy: lossy.map(|it| facts.view.name_of(&it.id())).collect(),
             departed: member.departed_voters(),
-            clues: crate::event::causes::Clues::default(),
+            clues,
             advertise_hint: None,
+        }
+    }
+
+    /// Returns what this process knows about why it is in no cluster.
+    fn clues(&self) -> Clues {
+        match &self.phase {
+            Phase::Joining(joining) => {
+                let seeds = &joining.joiner.seeds;
+                Clues { founders: Some(seeds.founders()), ..seeds.clues(self.now, self.me()) }
+            }
+            Phase::InView(member) if !member.has_joined() => member.seeds.clues(self.now, self.me()),
+            Phase::InView(_) | Phase::Stopped(..) => Clues::default(),
         }
     }
 }

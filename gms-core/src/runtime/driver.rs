@@ -34,7 +34,6 @@ use tokio::sync::{mpsc, watch};
 use crate::clients::{ClaimId, SessionId};
 use crate::clock;
 use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
-use crate::event::causes::overheard::Overheard;
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::followers::list::MemberList;
@@ -110,7 +109,6 @@ pub(super) struct Driver {
     watchdogs: Watchdogs,
     warnings: Warnings,
     log: MemberLog,
-    overheard: Overheard,
     last_wait: Option<waiting::LastWait>,
     questions: Questions,
     pub(super) priority: SeedPriority,
@@ -219,7 +217,6 @@ impl Driver {
             watchdogs: Watchdogs::default(),
             warnings: Warnings::default(),
             log: MemberLog::default(),
-            overheard: Overheard::new(gms.cluster_name().into()),
             last_wait: None,
             questions: Questions::default(),
             priority: SeedPriority::default(),
@@ -408,9 +405,6 @@ impl Driver {
                     self.priority.handle_datagram(now, from, &datagram.body, &*self.transport);
                 }
                 self.warnings.handle_datagram(now, self.engine.node().view(), from, &datagram.body);
-                if self.engine.node().view().is_none() {
-                    self.overheard.handle_datagram(now, from, &datagram.body);
-                }
                 let step = StepKind::ReceivedDatagram { from, datagram: &datagram };
                 self.trace.record(now, &self.me, step);
                 Input::Datagram { from, received_at: received_at.min(now), datagram }
@@ -431,9 +425,6 @@ impl Driver {
                 };
                 counters.frames_received.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::ReceivedFrame { from, frame: &frame });
-                if self.engine.node().view().is_none() {
-                    self.overheard.handle_frame(now, from, &frame.body);
-                }
                 Input::Frame { from, reply, received_at: received_at.min(now), frame }
             }
             Incoming::Unreachable { to } => {
@@ -611,9 +602,6 @@ impl Driver {
             Output::SendStream { to, frame, deadline, token } => {
                 counters.frames_sent.add_one(frame.body.name());
                 self.trace.record(now, &self.me, StepKind::SentFrame { to, frame: &frame });
-                if let (Destination::Address(to), None) = (to, self.engine.node().view()) {
-                    self.overheard.handle_sent_frame(now, to, &frame.body);
-                }
                 self.log_joiners_source(&frame);
                 match to {
                     Destination::Address(to) if self.engine.needs_new_connection(token) => {
@@ -718,9 +706,8 @@ impl Driver {
                     self.note_unreachable();
                 }
                 // The log and the readers of the event take its advice from the report.
-                self.publish_peer_report(now, &self.engine.node().status(now));
+                self.publish_peer_report();
             }
-            Event::Excluded { .. } => self.overheard.handle_exclusion(),
             Event::ViewInstalled(change) => {
                 self.transport.note_view(&change.view);
                 self.members.send_modify(|list| list.record_departures(change));

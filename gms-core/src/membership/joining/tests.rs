@@ -496,6 +496,20 @@ fn whoever_does_not_understand_the_cluster_is_told_so() {
 }
 
 #[test]
+fn a_founder_says_whom_it_has_refused() {
+    let mut test = Fixture::new(0);
+    test.answers(1_010, 1, stranger(1));
+    test.answers(1_010, 2, stranger(2));
+    test.is_asked_by(1_010, 1);
+    let namesake = Member { name: seated(1).name, ..seated(2) };
+    test.joining.handle_join(at(1_010), ("test", &namesake), &TimingOverrides::default(), &mut test.out);
+    let Joiner { seeds, me, .. } = &test.joining.joiner;
+    let advice = seeds.clues(at(1_010), me).lists.unwrap();
+    assert_eq!(advice.what, format!("this member has refused the voter at {}", addr(2)));
+    assert_eq!(seeds.clues(at(7_000), me).lists, None);
+}
+
+#[test]
 fn a_process_that_waits_says_for_what() {
     let mut test = Fixture::new(1);
     let told = |test: &mut Fixture, now| {

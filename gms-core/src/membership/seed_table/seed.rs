@@ -19,7 +19,7 @@ use super::polling::LastResponses;
 /// How long a voter that leaves may still answer, after the view without it.
 const LINGERS_FOR: Duration = Duration::from_secs(1);
 
-/// A discovery response from a compatible process, and when it arrived.
+/// A discovery response, and when it arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Heard {
     pub(super) at: Timestamp,
@@ -66,7 +66,10 @@ pub(super) struct Seed {
     pub(super) filled_at: Option<Timestamp>,
     /// The last voter that has lost this seat, and when we learned that.
     pub(super) departed: Option<(MemberId, Timestamp)>,
+    /// The last response, if it came from a compatible process.
     pub(super) heard: Option<Heard>,
+    /// The last response, if it has our cluster's name and a distant list. Only advice uses it.
+    pub(super) distant: Option<Box<Heard>>,
     pub(super) responded: LastResponses,
     /// The process that has responded only on streams, and since when.
     pub(super) only_on_streams: Option<(MemberId, Timestamp)>,
@@ -100,6 +103,7 @@ impl Seed {
             filled_at: None,
             departed: None,
             heard: None,
+            distant: None,
             responded: LastResponses::default(),
             only_on_streams: None,
             mismatch: None,

@@ -32,15 +32,8 @@ fn check_tags(given: &[(String, String)]) -> Result<(), CommandError> {
 }
 
 impl Driver {
-    pub(super) fn publish_peer_report(&self, now: Timestamp, status: &Status) {
-        let node = self.engine.node();
-        let mut report = node.peer_report();
-        if status.view.is_none() {
-            let answers = Vec::from_iter(status.seeds.iter().map(|it| &it.answer));
-            report.clues = self.overheard.clues(now, &status.me, node.seeds(), &answers);
-            report.clues.founders = node.founders();
-        }
-        self.shared.peer_report.store(report.into());
+    pub(super) fn publish_peer_report(&self) {
+        self.shared.peer_report.store(self.engine.node().peer_report().into());
     }
 
     pub(super) fn handle_requests(&mut self, now: Timestamp) {
@@ -133,9 +126,8 @@ impl Driver {
     fn status(&mut self, now: Timestamp) -> Status {
         // The caller reads the report next, to learn whether this view's list is withheld.
         self.publish_report();
-        let status = self.engine.node().status(now);
-        self.publish_peer_report(now, &status);
-        status
+        self.publish_peer_report();
+        self.engine.node().status(now)
     }
 
     fn all_warnings(&self, now: Timestamp) -> Vec<Warning> {

@@ -44,7 +44,7 @@ impl Driver {
     pub(super) fn repeat_outdated_wait(&mut self, now: Timestamp) {
         let Some(mut wait) = self.last_wait.take_if(|it| now >= it.next_look) else { return };
         let status = self.engine.node().status(now);
-        self.publish_peer_report(now, &status);
+        self.publish_peer_report();
         // The node itself reports other answers.
         let has_same_answers =
             status.seeds.iter().map(|it| &it.answer).eq(wait.search.answers().iter().map(|it| &it.1));
