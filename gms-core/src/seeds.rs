@@ -11,7 +11,7 @@ mod answers;
 pub(crate) mod founders;
 pub(crate) mod join;
 mod label;
-pub(crate) mod malformed;
+mod malformed;
 pub(crate) mod personal;
 pub(crate) mod quorum;
 
@@ -23,6 +23,7 @@ use crate::model::token::Token;
 
 pub use answers::{BootstrapError, Bootstrapped, RecoveryRefusal, SeedChangeRefusal, SeedProgress};
 pub use join::AnyOf;
+pub use malformed::SeedFlaw;
 
 /// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;
@@ -44,29 +45,29 @@ impl SeedName {
     pub fn parse(text: &str) -> Result<Self, SeedError> {
         let error = |why| SeedError::Malformed { seed: text.into(), why };
         if text.starts_with("dns:") {
-            return Err(error("stands for several processes, and a seed is one process"));
+            return Err(error(SeedFlaw::Pool));
         }
         let lower = text.trim().to_lowercase();
         if let Ok(ip) = lower.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
             return Self::of_address(std::net::SocketAddr::new(ip, DEFAULT_PORT))
-                .ok_or_else(|| error(UNUSABLE));
+                .ok_or_else(|| error(SeedFlaw::Unusable));
         }
         if let Ok(addr) = lower.parse::<std::net::SocketAddr>() {
-            return Self::of_address(addr).ok_or_else(|| error(UNUSABLE));
+            return Self::of_address(addr).ok_or_else(|| error(SeedFlaw::Unusable));
         }
         if lower.trim_start_matches('[').starts_with("fe80:") && lower.contains('%') {
-            return Err(error(malformed::LINK_LOCAL));
+            return Err(error(SeedFlaw::LinkLocal));
         }
         let (host, port) =
             lower.rsplit_once(':').map_or((lower.as_str(), None), |(host, port)| (host, Some(port)));
         let port = port.map_or(Some(DEFAULT_PORT), |port| port.parse().ok().filter(|port| *port != 0));
-        let Some(port) = port else { return Err(error("has no valid port")) };
+        let Some(port) = port else { return Err(error(SeedFlaw::Port)) };
         let is_name = |c: char| c.is_alphanumeric() || matches!(c, '-' | '.' | '_');
         if host.is_empty() || !host.chars().all(is_name) {
-            return Err(error("has no valid host name"));
+            return Err(error(SeedFlaw::Host));
         }
         let name = Self(format!("{host}:{port}"));
-        if name.0.len() > SEED_BYTES_MAX { Err(error(malformed::TOO_LONG)) } else { Ok(name) }
+        if name.0.len() > SEED_BYTES_MAX { Err(error(SeedFlaw::TooLong)) } else { Ok(name) }
     }
 
     /// Returns the name for a socket address, or `None` if its IP is unspecified or its port is 0.
@@ -107,8 +108,6 @@ pub(crate) fn names(seeds: &[SeedName]) -> String {
     seeds.iter().map(SeedName::as_str).collect::<Vec<_>>().join(", ")
 }
 
-const UNUSABLE: &str = "is an address that nobody can send to";
-
 impl fmt::Display for SeedName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
@@ -141,13 +140,13 @@ pub enum SeedError {
     /// One seed is malformed.
     #[error(
         "seed {seed:?} {why}: {}",
-        malformed::cure_of_malformed(why, "write HOST:PORT, IP:PORT or [IPV6]:PORT")
+        why.cure().unwrap_or("write HOST:PORT, IP:PORT or [IPV6]:PORT")
     )]
     Malformed {
         /// The rejected seed, as given.
         seed: String,
         /// Why the seed is malformed.
-        why: &'static str,
+        why: SeedFlaw,
     },
     /// There are more than [`SEEDS_MAX`].
     #[error("{0} seeds are too many: name 1, 3 or 5 (9 at most); other members need no seat")]

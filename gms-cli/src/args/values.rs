@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{HostName, Join, VOTERS_MAX, cure_of_malformed, parse_join, tags};
+use gms_core::internal::{HostName, Join, VOTERS_MAX, parse_join, tags};
 use gms_core::member::is_name;
 use gms_core::roles::ADDRESS_BYTES_MAX;
 use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
@@ -219,7 +219,7 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     match SeedName::parse(text) {
         Ok(name) => Ok(name.to_string()),
         Err(SeedError::Malformed { why, .. }) => {
-            Err(format!("{why}: {}", cure_of_malformed(why, "write HOST:PORT, such as 10.0.0.1:7790")))
+            Err(format!("{why}: {}", why.cure().unwrap_or("write HOST:PORT, such as 10.0.0.1:7790")))
         }
         Err(error) => Err(error.to_string()),
     }
@@ -297,9 +297,7 @@ pub(crate) fn advertise(text: &str) -> Result<Advertised, String> {
         return Ok(Advertised::On(network));
     }
     HostName::parse(text).map(Advertised::Named).map_err(|error| match error {
-        SeedError::Malformed { why, .. } if cure_of_malformed(why, SYNTAX) != SYNTAX => {
-            format!("{why}: {}", cure_of_malformed(why, SYNTAX))
-        }
+        SeedError::Malformed { why, .. } if let Some(cure) = why.cure() => format!("{why}: {cure}"),
         _ => format!("not an address that others can send to: {SYNTAX}"),
     })
 }
@@ -400,7 +398,7 @@ pub(super) fn join(text: &str) -> Result<String, String> {
         Ok(Join::Any(hosts)) => Ok(format!("any:{}", hosts[0])),
         Err(SeedError::NoHost) => Err("names no host: write any:HOST, without a space".into()),
         Err(SeedError::Malformed { why, .. }) if item.starts_with("any:") => {
-            Err(format!("{why}: {}", cure_of_malformed(why, "write any:HOST or any:HOST:PORT")))
+            Err(format!("{why}: {}", why.cure().unwrap_or("write any:HOST or any:HOST:PORT")))
         }
         _ => match item.split_once([':', '+']) {
             // Other tools write `dns+HOST` or `dns:HOST`. But `dns:7790` is a host named dns.

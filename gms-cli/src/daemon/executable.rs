@@ -31,8 +31,19 @@ pub(crate) fn check_writers(program: &Path) -> Result<(), String> {
     checked.map_err(|why| format!("{} can't be run: {why}", program.display()))
 }
 
+/// Why the first program of a shell command can't start.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ScriptFault {
+    /// It has a full path. This is the sentence of [`check`].
+    #[error("{0}")]
+    CannotRun(String),
+    /// It is a bare word.
+    #[error("{program} is no program in {path}: set PATH above the line")]
+    NotInPath { program: String, path: String },
+}
+
 /// Like [`check`], for the first program of a shell command, as far as its text tells. `path` is the command's `PATH`.
-pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), String> {
+pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), ScriptFault> {
     let masked = shell::masked(script);
     let Some(program) = shell::commands(&masked).next().map(|words| words[0]) else { return Ok(()) };
     if !program.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c))
@@ -45,7 +56,7 @@ pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), Strin
         |file: &Path| file.metadata().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
     if program.contains('/') {
         return if program.starts_with('/') && !is_hidden(program.as_ref()) {
-            check(program.as_ref())
+            check(program.as_ref()).map_err(ScriptFault::CannotRun)
         } else {
             Ok(())
         };
@@ -59,7 +70,7 @@ pub(super) fn check_script(script: &str, path: Option<&str>) -> Result<(), Strin
     if files.any(|file| file.is_relative() || file.is_file() || is_hidden(&file)) {
         return Ok(());
     }
-    Err(format!("{program} is no program in {path}: set PATH above the line"))
+    Err(ScriptFault::NotInPath { program: program.into(), path: path.into() })
 }
 
 /// The executable file, where the system looks for it.

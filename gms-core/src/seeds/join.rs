@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::{SeedError, SeedList, SeedName};
+use super::{SeedError, SeedFlaw, SeedList, SeedName};
 
 const PREFIX: &str = "any:";
 /// One for each member of the largest cluster.
@@ -78,7 +78,7 @@ impl SeedName {
     /// Parses a name from the settings, where a personal seat has no place.
     pub(crate) fn parse_given(text: &str) -> Result<Self, SeedError> {
         let name = Self::parse(text)?;
-        let why = "is the internal name of a replica's vote, and leads to no host";
+        let why = SeedFlaw::Personal;
         if name.is_personal() { Err(SeedError::Malformed { seed: text.into(), why }) } else { Ok(name) }
     }
 }

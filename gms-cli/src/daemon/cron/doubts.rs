@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::daemon::executable::ScriptFault;
 use crate::daemon::jobs::Task;
 use crate::daemon::{executable, outside};
 use crate::shell::{self, is_among};
@@ -35,6 +36,7 @@ pub(super) fn of_files(task: &Task) -> Option<String> {
         ));
     };
     // Without --system, the user column of a system crontab looks like a missing program.
-    let may_be_user = task.entry.user.is_none() && task.entry.command.contains(' ') && !why.starts_with('/');
-    Some(if may_be_user { why + ", or add --system if it is a user" } else { why })
+    let is_bare_word = matches!(why, ScriptFault::NotInPath { .. });
+    let may_be_user = task.entry.user.is_none() && task.entry.command.contains(' ') && is_bare_word;
+    Some(if may_be_user { format!("{why}, or add --system if it is a user") } else { why.to_string() })
 }

@@ -77,7 +77,7 @@ async fn address_of(args: &RunArgs, name: &HostName, bound: IpAddr) -> Result<Ad
 fn address_on(flag: &str, network: &Network, seeds: &[SocketAddr]) -> Result<SocketAddr, Failure> {
     network.address(seeds).map_err(|error| {
         // A short host name looks like the name of an interface.
-        let is_name = matches!(error, NetworkError::NoAddress { .. }) && !network.to_string().contains('/');
+        let is_name = matches!(error, NetworkError::NoAddress { .. }) && network.interface().is_some();
         let hint = if is_name && flag == "--bind" { "; host names don't work here" } else { "" };
         // This is no mistake of usage: the interface may come up later, and a restart then succeeds.
         Failure::fault(format!("{flag}: {error}{hint}"))

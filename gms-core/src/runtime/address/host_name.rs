@@ -15,7 +15,7 @@ use crate::runtime::address::advertise::{self, Advertise, RouteOrder};
 use crate::runtime::address::interfaces::{bridge_ips, has_interface, is_interface_name};
 use crate::runtime::address::network::{Network, NetworkError};
 use crate::runtime::address::resolve::{LocalAddresses, Lookup, Resolver, is_unanswered};
-use crate::seeds::{SeedError, SeedName};
+use crate::seeds::{SeedError, SeedFlaw, SeedName};
 
 /// A host name in `--advertise`, with an optional port.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,7 +39,7 @@ impl HostName {
         let last_label = name.host_and_port().0.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
         let is_number = last_label.bytes().all(|it| it.is_ascii_digit()) || last_label.starts_with("0x");
         if is_number || name.address().is_some() {
-            return Err(SeedError::Malformed { seed: text.into(), why: "has no valid host name" });
+            return Err(SeedError::Malformed { seed: text.into(), why: SeedFlaw::Host });
         }
         Ok(Self { name, has_port: text.contains(':'), interface: None })
     }

@@ -73,7 +73,7 @@ impl Network {
     }
 
     /// The name of the interface, unless this is a subnet.
-    pub(in crate::runtime) fn interface(&self) -> Option<&str> {
+    pub fn interface(&self) -> Option<&str> {
         if let Selector::Interface(name) = &self.selector { Some(name) } else { None }
     }
 
