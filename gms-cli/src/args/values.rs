@@ -400,6 +400,7 @@ pub(super) fn join(text: &str) -> Result<String, String> {
         Err(SeedError::Malformed { why, .. }) if item.starts_with("any:") => {
             Err(format!("{why}: {}", why.cure().unwrap_or("write any:HOST or any:HOST:PORT")))
         }
+        Err(SeedError::Malformed { why, .. }) if let Some(cure) = why.cure() => Err(format!("{why}: {cure}")),
         _ => match item.split_once([':', '+']) {
             // Other tools write `dns+HOST` or `dns:HOST`. But `dns:7790` is a host named dns.
             Some(("dns" | "dnssrv", host)) if !host.bytes().all(|it| it.is_ascii_digit()) => Err(format!(

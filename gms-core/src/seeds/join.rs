@@ -4,6 +4,7 @@
 //! always meant a seed on the host `any`, and still does.
 
 use std::fmt;
+use std::net::SocketAddr;
 
 use super::{SeedError, SeedFlaw, SeedList, SeedName};
 
@@ -75,11 +76,17 @@ fn after_prefix(entry: &str) -> Option<&str> {
 }
 
 impl SeedName {
-    /// Parses a name from the settings, where a personal seat has no place.
+    /// Parses a name from the settings, which must lead to a host.
+    ///
+    /// [`SeedName::parse`] is more lenient, because it also reads the lists that earlier releases have stored or sent.
     pub(crate) fn parse_given(text: &str) -> Result<Self, SeedError> {
         let name = Self::parse(text)?;
-        let why = SeedFlaw::Personal;
-        if name.is_personal() { Err(SeedError::Malformed { seed: text.into(), why }) } else { Ok(name) }
+        let why = match name.address() {
+            Some(SocketAddr::V6(addr)) if addr.ip().is_unicast_link_local() => SeedFlaw::LinkLocal,
+            _ if name.is_personal() => SeedFlaw::Personal,
+            _ => return Ok(name),
+        };
+        Err(SeedError::Malformed { seed: text.into(), why })
     }
 }
 
@@ -94,6 +101,17 @@ mod tests {
             assert_eq!(parse_join(&[list]), parse_join(&["a", "b:1"]));
         }
         assert!(parse_join(&["a,,b"]).is_err() && parse_join(&[""]).is_err() && parse_join(&[","]).is_err());
+    }
+
+    #[test]
+    fn a_link_local_address_is_refused_only_in_the_settings() {
+        for seed in ["fe80::1", "[FE80::1]:7791", "[fe80::1%2]:7790", "fe80::1%eth0", "febf::1"] {
+            let refusal = Err(SeedError::Malformed { seed: seed.into(), why: SeedFlaw::LinkLocal });
+            assert_eq!(parse_join(&["a", seed]), refusal);
+            assert_eq!(parse_join(&[format!("any:{seed}")]), refusal);
+        }
+        assert!(parse_join(&["fd00::1", "169.254.0.1"]).is_ok());
+        assert!(name("fe80::1").is_plausible(), "a stored list may have one");
     }
 
     #[test]

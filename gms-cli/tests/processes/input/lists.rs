@@ -35,6 +35,7 @@ fn a_doubtful_list_is_explained() {
         (&[",b"], "an entry is empty"),
         (&["a 7790"], "the port 7790 has no host"),
         (&["a,b|c"], "\"b|c\" has no valid host name"),
+        (&["fe80::1"], "link-local address"),
         (&["fe80::1%eth0"], "link-local address"),
         (&["any:[fe80::1%eth0]:7790"], "link-local address"),
         (&["a,", "b"], "put it in quotes"),
