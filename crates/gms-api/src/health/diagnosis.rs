@@ -39,7 +39,7 @@ pub struct Diagnosis {
     pub notes: Vec<Warning>,
     /// The members that vote.
     pub voters: Vec<String>,
-    /// The voters in contact. Unlike the quorum, this counts those that wait for a cluster to start.
+    /// The voters in contact. Unlike the quorum, this counts those that wait for a cluster or a majority.
     pub voters_up: usize,
     /// A phrase for each host that jobs depend on.
     pub one_host: Vec<String>,
@@ -121,6 +121,8 @@ struct Grouping<'a> {
     open: Vec<(usize, &'a Warning)>,
     causes: Vec<Cause>,
     notes: Vec<Warning>,
+    /// How many voters are up, if a rule has found too few. Its summary and the diagnosis must agree.
+    voters_up: Option<usize>,
 }
 
 impl<'a> Grouping<'a> {
@@ -129,6 +131,7 @@ impl<'a> Grouping<'a> {
             open: health.problems.iter().enumerate().collect(),
             causes: Vec::new(),
             notes: health.notes.clone(),
+            voters_up: None,
         }
     }
 
@@ -156,7 +159,7 @@ impl<'a> Grouping<'a> {
             let more = format!("And {} more of this kind ({}).", self.find(&[&first.kind]).len(), first.kind);
             self.add((more, Vec::new(), "gms status --verbose lists all".into()), |it| it.kind == first.kind);
         }
-        let Self { mut causes, mut notes, .. } = self;
+        let Self { mut causes, mut notes, voters_up, .. } = self;
         // Problems are ordered worst first, and every cause has at least one.
         causes.sort_by_key(|cause| cause.problems[0]);
         // Drained jobs have a cause that says so.
@@ -173,7 +176,7 @@ impl<'a> Grouping<'a> {
             causes,
             notes,
             voters,
-            voters_up: health.quorum.reachable + facts.waiting_voters(),
+            voters_up: voters_up.unwrap_or_else(|| health.quorum.reachable + facts.waiting_voters()),
             one_host: one_host(health, facts),
             services: services::summary(&health.services),
         }

@@ -58,6 +58,22 @@ fn a_lost_majority() {
 }
 
 #[test]
+fn a_voter_that_is_cut_off_with_this_member_counts_as_in_contact() {
+    let links = [(0, 2), (0, 3), (1, 2), (1, 3)];
+    let cuts =
+        links.into_iter().flat_map(|(a, b)| [Fault::Cut { from: a, to: b }, Fault::Cut { from: b, to: a }]);
+    let mut cluster = Cluster::after(cuts);
+    for _ in 0..3 {
+        let details = health_details(&cluster.status(3), Paint(false));
+        assert!(
+            details.contains("2 of 3 voters are down") && details.contains("1 of 3 in contact"),
+            "{details}"
+        );
+        cluster.world.run_for(T);
+    }
+}
+
+#[test]
 fn voters_that_said_goodbye_are_no_suspects() {
     let mut cluster = Cluster::start(3, []);
     for host in [1, 2] {

@@ -39,9 +39,12 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return;
     }
     let down: Vec<_> = facts.seeds.seeds.iter().filter(|seed| is_down(facts, seed)).collect();
-    if view.quorum.seeds.saturating_sub(down.len()) >= view.quorum.needed {
+    let up = view.quorum.seeds.saturating_sub(down.len());
+    if up >= view.quorum.needed {
         return;
     }
+    // The quorum leaves out a voter that answers, but has lost its majority too.
+    grouping.voters_up = Some(up);
     let cut_off = cut_off(facts);
     if cut_off.is_none() && !only_misses_voters {
         return;
