@@ -71,6 +71,15 @@ fn events_are_sentences() {
              (start more of them)",
         ),
         (
+            json!({ "event": "waiting", "refusal": null, "advice": "start more", "seeds": [
+                    { "seed": "any:web:7790,…", "answer": "does not answer" }] }),
+            "waiting for a cluster: start more",
+        ),
+        (
+            json!({ "event": "seed_misfit", "seed": "a:7790", "answer": "speaks another transport" }),
+            "the process at a:7790 speaks another transport: run gms doctor, which finds the setting that differs",
+        ),
+        (
             json!({ "event": "quorum_lost", "seeds_reachable": 1, "seeds_needed": 2, "seeds_total": 3,
                     "unreachable": ["a", "b"] }),
             "quorum lost: 1 of 3 voters reachable, 2 needed; unreachable: a, b",

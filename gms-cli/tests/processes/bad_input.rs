@@ -126,6 +126,18 @@ fn too_few_seeds_to_found_with_are_counted_and_one_that_does_not_resolve_is_list
 }
 
 #[test]
+fn the_first_seed_in_a_replicas_event_sums_up_its_search() {
+    let [own, dead] = [(); 2].map(|()| free_addr());
+    let hosts = format!("any:{dead}");
+    let waiting = Member::start_at("m1", &own, &[hosts.as_str()], &[]).wait_event("waiting");
+    let expected = json!([
+        { "seed": hosts, "answer": "does not answer" },
+        { "seed": dead, "answer": "refused the connection" },
+    ]);
+    assert_eq!(waiting["seeds"], expected, "{waiting}");
+}
+
+#[test]
 fn a_member_says_what_its_seeds_answer_while_it_waits() {
     let [own, other, dead] = [(); 3].map(|()| free_addr());
     let seeds = [own.as_str(), &other, &dead];
