@@ -17,7 +17,7 @@ mod system {
     use std::path::Path;
 
     pub(crate) use gms_sentinel::kill::{KillTimer, signal_on_hangup};
-    pub(crate) use gms_sentinel::{close_all_on_exec, peer_groups, set_realtime_priority};
+    pub(crate) use gms_sentinel::{close_all_on_exec, fork, peer_groups, set_realtime_priority};
     use rustix::event::EventfdFlags;
     use rustix::fs::{MemfdFlags, XattrFlags};
     use rustix::io::Result;
@@ -162,6 +162,7 @@ mod system {
         fn become_user(u32, u32, &[u32]) -> Result<()>;
         fn close_all_on_exec() -> Result<()>;
         fn eventfd() -> Result<OwnedFd>;
+        fn fork() -> Result<Option<Pid>>;
         fn lock_all_memory() -> rustix::io::Result<()>;
         fn lock_used_memory() -> rustix::io::Result<()>;
         fn memfd(&str) -> Result<OwnedFd>;

@@ -17,7 +17,7 @@ pub(crate) fn arguments() -> &'static [OsString] {
 /// Leaves only `gms` and the command's name, such as `gms run`. Call it before a second thread starts.
 pub(crate) fn shorten() {
     let arguments = arguments();
-    // A guardian is known by its next word, `--` or `--child-of`.
+    // A guardian is known by its next word, `--`.
     let kept = if arguments.get(1).is_some_and(|name| name == "guard") { 2 } else { 1 };
     // The program's own path may have the service's name in it.
     let mut title = b"gms\0".to_vec();
@@ -25,6 +25,11 @@ pub(crate) fn shorten() {
         title.extend(word.as_encoded_bytes());
         title.push(0);
     }
+    show(&title);
+}
+
+/// Shows these words, which end with a 0 each, as far as the original arguments leave room.
+pub(crate) fn show(title: &[u8]) {
     // Without `/proc`, Linux has no process list. On macOS, `pgrep` skips its own ancestors.
-    let _ = crate::platform::replace_arguments(&title);
+    let _ = crate::platform::replace_arguments(title);
 }

@@ -48,6 +48,8 @@ mod closer;
 mod descriptors;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod fatal;
+#[cfg(all(target_os = "linux", not(gms_portable)))]
+mod fork;
 // Only for the guardians of `gms lead`.
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]
@@ -78,6 +80,10 @@ use std::time::Duration;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]
 pub use descriptors::close_all_on_exec;
+// Only for the guardians of `gms lead`.
+#[cfg(all(target_os = "linux", not(gms_portable)))]
+#[doc(hidden)]
+pub use fork::fork;
 // Only for the socket of `gms run`.
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]

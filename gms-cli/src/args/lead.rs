@@ -139,9 +139,6 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  gms lead backup -- ./backup.sh")]
 pub(crate) struct GuardArgs {
-    /// Become the program, and die with this process
-    #[arg(long, value_name = "PID")]
-    pub(crate) child_of: Option<i32>,
     /// The program and its arguments
     #[arg(last = true, required = true, value_name = "PROGRAM")]
     pub(crate) program: Vec<OsString>,

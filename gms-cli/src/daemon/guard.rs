@@ -22,9 +22,9 @@
 //!
 //! # One run
 //!
-//! 1. `standby` starts three `gms guard` processes in advance, to make a takeover fast. Two are the
-//!    guardians. The third blocks on its socket, the *gate*. For a crontab's job, they start shortly
-//!    before each run.
+//! 1. `standby` starts `gms guard` in advance, to make a takeover fast, and `split` makes three
+//!    processes of it. Two are the guardians. The third blocks on its socket, the *gate*. For a
+//!    crontab's job, they start shortly before each run.
 //! 2. `run` sends each guardian a *permission*: the times at which to stop the program. When both
 //!    have confirmed it, `run` opens the gate, and the third process becomes the program by `exec`.
 //! 3. `run` keeps sending permissions, whose times move on as the cluster renews the turn. So a
@@ -66,6 +66,7 @@ pub(crate) mod procfs;
 mod program;
 mod reach;
 mod run;
+mod split;
 mod standby;
 mod tree;
 mod user;

@@ -5,10 +5,8 @@
 //! stops the program at once. Guardians run as a nested pair, so that either may fail: member, outer
 //! guardian, inner guardian, program. If both fail, the kernel kills the program: see [`Backstop`].
 
-use std::ffi::OsString;
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::net::UnixStream;
+use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
@@ -16,7 +14,7 @@ use std::time::Duration;
 use gms_core::{Timestamp, clock};
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group, setpgid, test_kill_process,
+    Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group, test_kill_process,
     test_kill_process_group, wait,
 };
 use signal_hook::consts::{SIGINT, SIGKILL, SIGTERM};
@@ -24,17 +22,18 @@ use tokio::signal::unix::{self, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use super::backstop::Backstop;
-use super::descriptors::Shelf;
 use super::exit_notice::ExitNotice;
 use super::gate::Waiting;
 use super::link::{self, Notice, Permission, ToMember};
 use super::procfs::{self, Stat};
-use super::tree::{self, Roots, Tree};
-use super::{caller, descriptors, gate};
+use super::split::{self, Duty, Part};
+use super::tree::{Roots, Tree};
+use super::{caller, gate};
 use crate::args::GuardArgs;
 use crate::daemon::{executable, realtime};
 use crate::exit::{Code, Failure};
 use crate::platform::set_parent_process_death_signal;
+use crate::title;
 
 /// How long a program may take to end after its member is gone, unless the lease ends first. If the member was a majority by itself, its
 /// lease has no end, but the next start needs the port.
@@ -52,18 +51,13 @@ const KILLED: i32 = 128 + SIGKILL;
 /// How long a killed process group may take to end, before `/proc` is searched for processes that have left it.
 const GROUP_ENDS: Duration = Duration::from_millis(1);
 
-/// The arguments of this process, if [`next_in_line`] wrote them. Each run starts three such processes in a row, and
-/// most of their time would go into building the parser for all commands.
+/// The arguments of this process, if [`split::command`] wrote them. Building the parser for all commands would
+/// delay each run.
 pub(crate) fn own_args() -> Option<GuardArgs> {
-    let words: Vec<_> = std::env::args_os().skip(1).collect();
-    let dashes = words.iter().position(|word| word == "--")?;
-    let child_of = match &words[..dashes] {
-        [verb] if verb == "guard" => None,
-        [verb, flag, pid] if verb == "guard" && flag == "--child-of" => Some(pid.to_str()?.parse().ok()?),
-        _ => return None,
-    };
-    let program = words[dashes + 1..].to_vec();
-    (!program.is_empty()).then_some(GuardArgs { child_of, program })
+    let mut words = std::env::args_os().skip(1);
+    let is_guard = words.next()? == "guard" && words.next()? == "--";
+    let program: Vec<_> = words.collect();
+    (is_guard && !program.is_empty()).then_some(GuardArgs { program })
 }
 
 /// `gms guard`, which `gms lead` starts.
@@ -72,30 +66,33 @@ pub(crate) fn command(args: &GuardArgs) -> Result<Code, Failure> {
         io::ErrorKind::WouldBlock => crate::exit::no_thread(error),
         _ => Failure::fault(format!("{error}: this command is a part of gms lead, which starts it itself")),
     };
-    if let Some(parent) = args.child_of {
-        return Err(become_program(args, parent));
-    }
+    let duty = match split::in_three().map_err(fault)? {
+        Part::Guardian(duty) => duty,
+        Part::Program { gate, guardian } => return Err(become_program(args, gate, guardian)),
+        Part::Dismissed => return Ok(Code::Success),
+    };
     if std::env::var_os(REALTIME).is_some() {
         // The member has warned already if the system refuses.
         let _ = (realtime::lock_used_memory(), realtime::raise_this_thread(realtime::Priority::Guardian));
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(fault)?;
-    let code = runtime.block_on(watch_over(args)).map_err(fault)?;
+    let code = runtime.block_on(watch_over(duty)).map_err(fault)?;
     std::process::exit(code)
 }
 
 /// Turns this process into the program once the member says so, through the *gate* socket. The kernel kills
 /// it when the guardian is gone.
-fn become_program(args: &GuardArgs, guardian: i32) -> Failure {
+fn become_program(args: &GuardArgs, gate: OwnedFd, guardian: Pid) -> Failure {
     let _ = set_parent_process_death_signal(Some(Signal::KILL));
-    if getppid() != Pid::from_raw(guardian) {
+    if getppid() != Some(guardian) {
         return Failure::fault("the guardian is gone already");
     }
+    // Guardians are known by their title, and are killed last.
+    title::show(b"gms\0guard\0gate\0");
     let [program, rest @ ..] = args.program.as_slice() else { return Failure::usage("no program is named") };
-    let gate = io::stdin().as_fd().try_clone_to_owned().ok();
-    let Some(mut command) = gate.and_then(|gate| gate::wait(gate, Command::new(program))) else {
-        std::process::exit(NOT_RUN)
-    };
+    let mut command = Command::new(program);
+    command.env_remove(REALTIME).env_remove(LINGER);
+    let Some(mut command) = gate::wait(gate, command) else { std::process::exit(NOT_RUN) };
     let error = command.args(rest).exec();
     let why = executable::check(program.as_ref()).err();
     crate::output::complain(&why.unwrap_or_else(|| {
@@ -104,33 +101,17 @@ fn become_program(args: &GuardArgs, guardian: i32) -> Failure {
     std::process::exit(NOT_RUN)
 }
 
-async fn watch_over(args: &GuardArgs) -> io::Result<i32> {
+async fn watch_over(duty: Duty) -> io::Result<i32> {
+    let Duty { link, permission, child, inner_link, exit_notice, held, gate: _gate } = duty;
     // A service manager signals this process as well. The member decides what follows from it.
     let _caught: Vec<_> =
         procfs::not_ignored(&caller::SIGNALS).into_iter().map(SignalKind::from_raw).map(signal).collect();
     let deaths = signal(SignalKind::child())?;
-    // `next_in_line` has sent two batches. The first has the gate, the sockets to the member of the inner and
-    // perhaps the outer guardian, and the exit notice. The second keeps the member's port and connections open.
-    let mut links = descriptors::receive(io::stdin())?;
-    let held = Shelf::from_ends(descriptors::receive(io::stdin())?)?;
-    let exit_notice = ExitNotice::from_descriptor(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
-    let member = ToMember::new(links.pop().ok_or(io::ErrorKind::UnexpectedEof)?)?;
-    tree::adopt_orphans();
-    // Start no child without a valid permission.
-    let (now, mut permission) = (clock::now(), Permission::NONE);
-    if member.update(|newer| permission = newer).is_err() || now >= permission.term_at {
-        member.notify(Notice::Stop);
-        return Ok(0);
-    }
-    let next_links: Vec<_> = links.iter().map(AsFd::as_fd).collect();
-    let child = Pid::from_child(&next_in_line(&args.program, &next_links, &exit_notice, &held)?.spawn()?);
-    // The outer guardian still has the gate and the inner one's socket. The inner guardian has only the gate.
-    let (inner, program, groups) = if links.len() > 1 {
-        (links.pop().map(|link| Inner { pid: child, link, code: None }), None, vec![child])
-    } else {
-        // The program keeps this group without being its leader, because a leader can't call `setsid`.
-        setpgid(None, getppid())?;
-        (None, Some(child), vec![getpid(), child])
+    let exit_notice = ExitNotice::from_descriptor(exit_notice)?;
+    let member = ToMember::new(link)?;
+    let (inner, program, groups) = match inner_link {
+        Some(link) => (Some(Inner { pid: child, link, code: None }), None, vec![child]),
+        None => (None, Some(child), vec![getpid(), child]),
     };
     let mut guardian = Guardian { backstop: Backstop::new(held), inner, program, groups, deaths, code: None };
     guardian.let_run(&member, permission).await;
@@ -331,29 +312,4 @@ impl Guardian {
 /// The exit code, or 128 plus the signal that killed it, as shells have it.
 pub(crate) fn code_of(status: ExitStatus) -> i32 {
     status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(-1)
-}
-
-/// The command for a guardian or, if only the gate is left of the `links`, for the program. Each guardian takes
-/// the last link, and keeps `held` open until the program has ended.
-pub(super) fn next_in_line(
-    program: &[OsString],
-    links: &[BorrowedFd<'_>],
-    exit_notice: &ExitNotice,
-    held: &Shelf,
-) -> io::Result<Command> {
-    // This program again, also where its file was replaced since it started.
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("gms").arg("guard");
-    if let [gate] = links {
-        command.args(["--child-of", &std::process::id().to_string()]).stdin(gate.try_clone_to_owned()?);
-        command.env_remove(REALTIME).env_remove(LINGER);
-    } else {
-        let (ours, its) = UnixStream::pair()?;
-        descriptors::send(&ours, &[links, &[exit_notice.as_fd()]].concat())?;
-        descriptors::send(&ours, &held.ends())?;
-        // In a group of its own, Ctrl-Z does not freeze it together with the member.
-        command.stdin(OwnedFd::from(its)).process_group(0);
-    }
-    command.arg("--").args(program);
-    Ok(command)
 }

@@ -167,18 +167,8 @@ impl ToMember {
     }
 
     /// Passes each new permission to `follow`, which sets the timer. An error says that the member is gone.
-    pub(super) fn update(&self, mut follow: impl FnMut(Permission)) -> io::Result<()> {
-        loop {
-            match Permission::read(&self.0, RecvFlags::PEEK) {
-                Ok(newer) => {
-                    // Remove it from the socket only after the timer is set: see `has_missed_renewal`.
-                    follow(newer);
-                    let _ = Permission::read(&self.0, RecvFlags::empty());
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(error),
-            }
-        }
+    pub(super) fn update(&self, follow: impl FnMut(Permission)) -> io::Result<()> {
+        read_permissions(self.0.as_fd(), follow)
     }
 
     /// Waits until there may be something for [`Self::update`].
@@ -187,9 +177,38 @@ impl ToMember {
     }
 
     pub(super) fn notify(&self, notice: Notice) {
-        // An error says that the member is gone.
-        let _ = rustix::io::write(&self.0, &[notice as u8]);
+        notify(&self.0, notice);
     }
+}
+
+/// Returns the permission with which a guardian may start its child. Without a valid one, it tells the member.
+pub(super) fn first_permission(far_end: &OwnedFd) -> Option<Permission> {
+    let (now, mut permission) = (clock::now(), Permission::NONE);
+    let is_member_gone = read_permissions(far_end.as_fd(), |newer| permission = newer).is_err();
+    if is_member_gone || now >= permission.term_at {
+        notify(far_end, Notice::Stop);
+        return None;
+    }
+    Some(permission)
+}
+
+fn read_permissions(far_end: BorrowedFd<'_>, mut follow: impl FnMut(Permission)) -> io::Result<()> {
+    loop {
+        match Permission::read(far_end, RecvFlags::PEEK) {
+            Ok(newer) => {
+                // Remove it from the socket only after the timer is set: see `has_missed_renewal`.
+                follow(newer);
+                let _ = Permission::read(far_end, RecvFlags::empty());
+            }
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+fn notify(far_end: impl AsFd, notice: Notice) {
+    // An error says that the member is gone.
+    let _ = rustix::io::write(far_end, &[notice as u8]);
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Starts a job's processes before this host owns the job, so that a takeover costs one `exec` instead of
-//! four.
+//! Starts a job's processes before this host owns the job, so that a takeover costs only one `exec`.
 //!
 //! They are two nested *guardians*, which will stop the program when its time is over, and a process that
 //! blocks on a socket, the *gate*, until it may become the program. A run calls `prepare`, then `permit` to
@@ -21,10 +20,10 @@ use super::capture::{Capture, Outlet, Pipes, Tail};
 use super::descriptors::Shelf;
 use super::exit_notice::ExitNotice;
 use super::gate::{Gate, Waiting};
-use super::guardian;
 use super::link::{self, Notice, Permission, ToGuardian};
 use super::program::Program;
 use super::tree::{self, Tree};
+use super::{guardian, split};
 use crate::daemon::logging::{Labels, Quota};
 use crate::exit::PANICKED;
 
@@ -74,8 +73,7 @@ impl Guardians {
         } else {
             Tree::of_member()
         };
-        let mut command =
-            guardian::next_in_line(&job.words, &[far_gate.as_fd(), inner, outer], &exit_notice, &held)?;
+        let mut command = split::command(&job.words, [far_gate.as_fd(), inner, outer], &exit_notice, &held)?;
         for variable in &job.withheld {
             command.env_remove(variable);
         }

@@ -12,8 +12,8 @@ fn waiting() -> (Scene, Vec<Pid>) {
     scene.add(&[], &["lead", "job"], &["--exit", "--", "sh", "-c", WORK]);
     let member = scene.members[0].pid();
     let line = || std::iter::successors(Some(member), |pid| only_child(*pid)).collect::<Vec<_>>();
-    // Until its `exec`, a new child shows its parent's arguments, and then none for a moment.
-    let is_at_the_gate = |pid: &Pid| arguments(*pid).starts_with(b"gms\0guard\0--child-of\0");
+    // At first, a new child shows its parent's arguments.
+    let is_at_the_gate = |pid: &Pid| arguments(*pid).starts_with(b"gms\0guard\0gate\0");
     wait_until("the guardians are ready", || line().get(3).is_some_and(is_at_the_gate));
     (scene, line())
 }
@@ -24,6 +24,22 @@ fn the_waiting_process_becomes_the_program() {
     assert_eq!(scene.read("starts"), "");
     scene.add(&[], &["run"], &[]);
     assert_eq!(scene.program(0).0, line[3]);
+}
+
+#[test]
+fn the_waiting_process_holds_only_its_gate() {
+    let (_scene, line) = waiting();
+    let open = |pid: Pid| {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
+        let others = descriptors.filter(|it| !matches!(it.file_name().to_str(), Some("0" | "1" | "2")));
+        let targets = others.filter_map(|it| Some(fs::read_link(it.path()).ok()?.to_str()?.to_owned()));
+        targets.filter(|it| it.starts_with("socket:") || it.starts_with("anon_inode:")).collect::<Vec<_>>()
+    };
+    // With a copy of the guardians' shelf, it would keep the kernel from killing it at their death.
+    let mut shared = open(line[3]);
+    let of_guardian = open(line[2]);
+    shared.retain(|it| of_guardian.contains(it));
+    assert_eq!(shared.len(), 1, "{shared:?}");
 }
 
 #[test]
