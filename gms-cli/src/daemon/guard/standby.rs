@@ -176,11 +176,10 @@ impl Standby {
         std::future::pending().await
     }
 
-    /// Starts guardians now, so that no lock is held while they start.
-    pub(crate) async fn ready(job: &Program) -> io::Result<Self> {
-        let mut standby = Self::default();
-        standby.prepare(job).await?;
-        Ok(standby)
+    /// Starts guardians without waiting for them, so that they get ready while the cluster decides on a lock.
+    pub(crate) fn start(job: &Program) -> io::Result<Self> {
+        let (guardians, gate) = Guardians::start(job)?;
+        Ok(Self { guardians: Some(guardians), gate: Some(gate), ..Self::default() })
     }
 
     /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.

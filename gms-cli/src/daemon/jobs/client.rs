@@ -77,7 +77,7 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     job.program.linger = args.stop_timeout;
     let log = Targets::new().with_default(LevelFilter::WARN);
     execute(job, (&log, LogFormat::Text), async |job| {
-        let standby = Standby::ready(&job.program).await.map_err(|error| Failure {
+        let standby = Standby::start(&job.program).map_err(|error| Failure {
             code: Code::NotRunnable,
             sentence: format!("the program can't be started ({error}): raise this process's limits"),
         })?;
