@@ -6,7 +6,7 @@
 mod account;
 mod blocking;
 pub(crate) mod changes;
-mod claims;
+pub(crate) mod claims;
 mod endpoint;
 pub(crate) mod error;
 pub(crate) mod events;

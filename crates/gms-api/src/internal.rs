@@ -3,6 +3,8 @@
 #[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
 #[cfg(feature = "client")]
+pub use crate::client::claims::open_and_renew;
+#[cfg(feature = "client")]
 pub use crate::client::error::wrong_dates;
 #[cfg(feature = "client")]
 pub use crate::client::events::peek_events;

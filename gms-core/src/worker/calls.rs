@@ -33,7 +33,7 @@ pub struct Request {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Call {
     /// Opens a claim for this job, with its first health report unless it is a lock. Returns a
-    /// status.
+    /// status, which may grant time as that of a renewal does.
     Open(ClaimId, JobId, Option<Report>),
     /// Keeps a claim alive, and extends this turn. Returns a status.
     Renew(ClaimId, Option<Token>),

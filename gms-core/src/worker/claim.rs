@@ -124,6 +124,11 @@ impl OpenClaim {
             may_watch: true,
         };
         claim.handle_status(cx, sent.at, Ok(status));
+        // The driver may have opened it with a request that also counts as the first renewal.
+        if let Some(lease) = claim.lease {
+            let pause = renewal_interval(lease.deadline().since(cx.now), claim.member_timeout());
+            claim.renewal = (Some(lease.token), cx.now + pause);
+        }
         claim
     }
 

@@ -166,6 +166,18 @@ fn a_late_renewal_revives_no_turn() {
     }
 }
 
+//= docs/protocol.md#cl-6
+#[test]
+fn an_opening_can_be_the_first_renewal() {
+    let mut bench = Bench::client(false);
+    let lock = LockSpec { is_try: false, wait: Duration::MAX, connect_timeout: T };
+    bench.open(JOB, JobKind::Lock(lock), status(Some(turn(Some(T), None))));
+    assert_matches!(bench.outputs.pop(), Some(JobOutput::Start(Start { token: TURN, .. })));
+    assert!(!asks!(bench, Call::Renew(..)));
+    bench.pass(T / 4);
+    assert!(asks!(bench, Call::Renew(_, Some(TURN))));
+}
+
 //= docs/protocol.md#cl-10
 #[test]
 fn a_lost_turn_is_released_anywhere_once_its_program_has_ended() {

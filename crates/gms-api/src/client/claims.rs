@@ -19,6 +19,13 @@ use crate::{
     StoppedTurn, TurnId, TurnsRequest, Woken,
 };
 
+/// Like [`Client::open_claim`], and also a renewal that names the offers in its answer. Use it only with a proof.
+pub async fn open_and_renew(client: &Client, request: ClaimRequest) -> Result<Claim, Error> {
+    let mut route = routes::OPEN_CLAIM;
+    route.spec.path = "/v1/claims?renew=true";
+    client.call(route, "", request).await
+}
+
 impl Client {
     /// Opens a claim at the first address. [`split`](Self::split) gives you the others.
     ///

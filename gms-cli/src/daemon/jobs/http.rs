@@ -32,6 +32,9 @@ use answers::{obstacle, released, shows_drain, status};
 /// The most calls of one kind that go to a member at once. Each connection costs memory here and there.
 const CALLS_MAX: usize = 32;
 
+/// How long a new claim for a lock waits for its offer. It is short, because nobody can close the claim meanwhile.
+const OFFER_WAIT: Duration = Duration::from_millis(50);
+
 /// Limits the warning about a refused proof of death to one per process.
 static NO_PROOF_WARNING: Once = Once::new();
 
@@ -289,8 +292,10 @@ impl Remote {
 
     /// Opens a claim. After a refusal it may retry once, with a new proof.
     async fn open(&self, mut request: ClaimRequest, patience: Duration) -> Result<Claim, Obstacle> {
-        // Don't long-poll yet: the safe wait depends on the timing in the first answer.
-        request.wait_ms = Some(0);
+        // Most locks are free, so a short wait saves a request. A long one needs the timing in the first answer.
+        let is_lock = request.lock.is_some();
+        let wait = if is_lock { OFFER_WAIT.min(patience / 4) } else { Duration::ZERO };
+        request.wait_ms = wait.as_millis().try_into().ok();
         if self.is_local() {
             self.leave_lost_socket(patience).await;
         } else if let Some(socket) = remote::LocalSocket::new(patience, &self.secret)
@@ -302,7 +307,13 @@ impl Remote {
         loop {
             let (client, is_local) = (self.client(patience), self.is_local());
             request.proof = if is_local { self.prove(&client, patience).await? } else { None };
-            let error = match client.open_claim(request.clone()).await {
+            // This saves another. A lost answer would hold others up for longer, but a proof rules out a network.
+            let opened = if is_lock && request.proof.is_some() {
+                gms_api::internal::open_and_renew(&client, request.clone()).await
+            } else {
+                client.open_claim(request.clone()).await
+            };
+            let error = match opened {
                 Ok(claim) => return Ok(claim),
                 Err(error) => error,
             };
