@@ -78,7 +78,7 @@ python_lints() {
     "$tools/bin/ruff" check clients testing/gms-trials
     "$tools/bin/ruff" format --check clients/python/src clients/python/tests "$suite"/{*.py,adapters,cases}
     "$tools/bin/mypy" --strict --cache-dir "$tools/cache" clients/python/src "$suite"/{*.py,adapters/*.py} \
-        testing/gms-trials/src/measurements/clients/idle{,r}.py
+        testing/gms-trials/src/measurements/clients/{idle,idler,repeat}.py
 }
 
 python_wheel() {

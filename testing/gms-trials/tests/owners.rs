@@ -149,12 +149,20 @@ fn a_frozen_or_orphaned_program_writes_nothing_late() {
 #[ignore = "needs root, ip and nft"]
 fn the_client_benchmark_fills_its_tables() {
     require_lab();
-    let flags = "clients --only=growth,memory --repeats=1 --time=100ms --members=4 --owners=70";
+    let flags =
+        "clients --only=locks,growth,memory --languages --repeats=1 --time=100ms --members=4 --owners=70";
     let run = Command::new(env!("CARGO_BIN_EXE_gms-trials")).args(flags.split(' ')).output().unwrap();
     let said = String::from_utf8([run.stdout, run.stderr].concat()).unwrap();
     for row in ["| 4 | 1 | ", "| 4 | 16 | ", "| 70 | "] {
         let figure = said.lines().find_map(|line| line.strip_prefix(row)?.split(' ').next()?.parse().ok());
         assert!(run.status.success() && figure > Some(0.0), "{said}");
+    }
+    for row in ["| Python | 12 | own | ", "| command | 1 | own | "] {
+        // The build's path comes before the rate.
+        let figure = said
+            .lines()
+            .find_map(|line| line.strip_prefix(row)?.split(" | ").nth(1)?.split(' ').next()?.parse().ok());
+        assert!(figure > Some(0.0), "{said}");
     }
 }
 

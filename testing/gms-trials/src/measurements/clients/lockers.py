@@ -1,6 +1,6 @@
 """Counts how often processes lock and unlock. No two want the same name.
 
-Usage: lockers.py gms|etcd ADDRESS CLIENTS used|new SECONDS
+Usage: lockers.py gms|etcd ADDRESS CLIENTS own|new SECONDS
 """
 
 import json
@@ -59,7 +59,7 @@ def count(name: str) -> tuple[int, float, float]:
     BARRIER.wait()
     locks, began = 0, time.monotonic()
     while time.monotonic() < began + SECONDS:
-        lock_and_unlock(name if NAMES == "used" else f"{name}-{locks}")
+        lock_and_unlock(name if NAMES == "own" else f"{name}-{locks}")
         locks += 1
     return locks, began, time.monotonic()
 
@@ -69,4 +69,6 @@ if __name__ == "__main__":
         names = [uuid.uuid4().hex[:12] for _ in range(CLIENTS)]
         counts, starts, ends = zip(*pool.map(count, names))
     rate = sum(counts) / (max(ends) - min(starts))
-    print(json.dumps({"per_second": rate, "total": sum(counts) + CLIENTS * WARM_UP}))
+    total = sum(counts) + CLIENTS * WARM_UP
+    least_share = min(counts) * CLIENTS / sum(counts)
+    print(json.dumps({"per_second": rate, "total": total, "least_share": least_share}))

@@ -7,6 +7,7 @@
 //!
 //! Each host is a network namespace, so this needs root. A *place* is a host's index.
 
+mod locks;
 mod servers;
 mod takeover;
 
@@ -15,14 +16,16 @@ use std::time::Duration;
 
 use gms_lab::Lab;
 
+use self::locks::{Load, Lockers, Names};
 use self::servers::Servers;
 use crate::harness::args::{measured, program};
 use crate::harness::rivals::{HOSTS, Rival, Settings};
 use crate::harness::{
-    Failure, Interrupt, Language, Machine, PYTHON, Python, Spread, WORKERS, Workers, print, table,
+    Failure, Interrupt, Language, Machine, PYTHON, Python, Spread, WORKERS, Workers, gms_or_default, print,
+    table,
 };
 
-/// How many clients lock at once.
+/// How many clients lock at once in the part growth.
 const LOCKERS: [usize; 2] = [1, 16];
 
 /// `gms-bench clients`
@@ -46,9 +49,10 @@ pub(crate) struct ClientsArgs {
     /// Number of roles that the client holds in the part idle
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=2048))]
     roles: u16,
-    /// The build of gms to measure. Default: this checkout's
+    /// The build of gms to measure. Default: this checkout's. Repeat it to compare builds in the
+    /// part locks; the other parts take the first
     #[arg(long, value_name = "PATH", value_parser = program)]
-    gms: Option<PathBuf>,
+    gms: Vec<PathBuf>,
     /// The folder that has the package gms_client. Default: the one of this checkout
     #[arg(long, value_name = "DIR")]
     python_client: Option<PathBuf>,
@@ -62,7 +66,7 @@ pub(crate) struct ClientsArgs {
 enum Part {
     /// Time from killing a client until the next owner works, compared with etcd
     Takeover,
-    /// Locks a second, compared with etcd
+    /// Locks a second through the libraries and by command, compared with etcd
     Locks,
     /// Locks a second in larger clusters
     Growth,
@@ -75,6 +79,8 @@ enum Part {
 /// What all parts need. Each starts its own servers.
 struct Bench<'a> {
     args: &'a ClientsArgs,
+    /// The builds of gms. There is at least one.
+    builds: Vec<PathBuf>,
     python: Python,
     workers: Workers,
     has_etcd: bool,
@@ -83,13 +89,6 @@ struct Bench<'a> {
     /// The title and the command of each program that holds idle roles.
     idlers: Vec<(&'static str, String)>,
     interrupt: Interrupt,
-}
-
-/// The language of the program that counts locks.
-#[derive(Clone, Copy, Debug)]
-enum Lockers {
-    Python,
-    Go,
 }
 
 pub(crate) fn command(args: &ClientsArgs) -> Result<(), Failure> {
@@ -105,7 +104,7 @@ pub(crate) fn command(args: &ClientsArgs) -> Result<(), Failure> {
     print(&bench.workers.left_out)?;
     args.only.iter().try_for_each(|part| match part {
         Part::Takeover => takeover::measure(&bench),
-        Part::Locks => bench.locks(),
+        Part::Locks => locks::measure(&bench),
         Part::Growth => bench.growth(),
         Part::Memory => bench.memory(),
         Part::Idle => bench.idle(),
@@ -132,6 +131,7 @@ impl<'a> Bench<'a> {
                 lockers.push((Lockers::Go, has_etcd && workers.add("lockers-etcd", "etcd's locks from Go")?));
             }
         }
+        lockers.push((Lockers::Command, has_etcd));
         let mut idlers = vec![
             ("Python, threads", format!("{PYTHON} idler.py threads")),
             ("Python, asyncio", format!("{PYTHON} idler.py asyncio")),
@@ -142,35 +142,8 @@ impl<'a> Bench<'a> {
                 idlers.push((language.name(), format!("{WORKERS}/{program}")));
             }
         }
-        Ok(Self { args, python, workers, has_etcd, lockers, idlers, interrupt })
-    }
-
-    fn locks(&self) -> Result<(), Failure> {
-        let (etcd, gms) = (Servers::etcd(self)?, Servers::gms(self, HOSTS)?);
-        self.lockers.iter().try_for_each(|&(lockers, knows_etcd)| {
-            self.compare_locks(lockers, &gms, etcd.as_ref().filter(|_| knows_etcd))
-        })
-    }
-
-    fn compare_locks(&self, lockers: Lockers, gms: &Servers, etcd: Option<&Servers>) -> Result<(), Failure> {
-        let clients = match lockers {
-            Lockers::Python => "clients",
-            Lockers::Go => "Go clients",
-        };
-        heading(&[clients, "names", "GMS, locks a second", "etcd", "GMS / etcd"])?;
-        for (clients, names) in LOCKERS.into_iter().flat_map(|clients| [(clients, "used"), (clients, "new")])
-        {
-            let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-            for place in self.places() {
-                ours.push(self.count_locks(lockers, gms, place, clients, names)?.per_second);
-                if let Some(etcd) = etcd {
-                    theirs.push(self.count_locks(lockers, etcd, place, clients, names)?.per_second);
-                }
-            }
-            let (ratio, ours, theirs) = (ratio(&ours, &theirs), cell(&ours, 0), cell(&theirs, 0));
-            print(&format!("| {clients} | {names} | {ours} | {theirs} | {ratio} |\n"))?;
-        }
-        Ok(())
+        let builds = if args.gms.is_empty() { vec![gms_or_default(None)?] } else { args.gms.clone() };
+        Ok(Self { args, builds, python, workers, has_etcd, lockers, idlers, interrupt })
     }
 
     fn growth(&self) -> Result<(), Failure> {
@@ -180,10 +153,10 @@ impl<'a> Bench<'a> {
             for clients in LOCKERS {
                 let (mut rates, mut costs) = (Vec::new(), Vec::new());
                 for place in self.places() {
-                    let before = gms.cpu()?;
-                    let count = self.count_locks(Lockers::Python, &gms, place, clients, "new")?;
-                    rates.push(count.per_second);
-                    costs.push(gms.cpu()?.saturating_sub(before) as f64 / 1e6 / count.total);
+                    let load = Load { lockers: Lockers::Python, clients, names: Names::New };
+                    let sample = load.apply(self, &gms, place)?;
+                    rates.push(sample.per_second);
+                    costs.push(sample.cpu_ms);
                 }
                 print(&format!("| {members} | {clients} | {} | {} |\n", cell(&rates, 0), cell(&costs, 2)))?;
             }
@@ -211,37 +184,10 @@ impl<'a> Bench<'a> {
         Ok(())
     }
 
-    fn count_locks(
-        &self,
-        lockers: Lockers,
-        servers: &Servers,
-        place: usize,
-        clients: usize,
-        names: &str,
-    ) -> Result<Count, Failure> {
-        self.interrupt.check()?;
-        let (system, at, seconds) = (servers.system, servers.address(place), self.args.time.as_secs_f64());
-        let program = match lockers {
-            Lockers::Python => format!("{PYTHON} lockers.py {system}"),
-            Lockers::Go => format!("{WORKERS}/lockers-{system}"),
-        };
-        let said = servers.cluster.run(place, &format!("{program} {at} {clients} {names} {seconds}"))?;
-        serde_json::from_str(&said)
-            .map_err(|error| Failure::fault(format!("{program} printed {said:?}: {error}")))
-    }
-
     /// The host for each repeat. In both systems, clients of the leading server save a hop.
     fn places(&self) -> impl Iterator<Item = usize> {
         (0..HOSTS).cycle().take(self.args.repeats.into())
     }
-}
-
-/// What the lockers print.
-#[derive(serde::Deserialize)]
-struct Count {
-    per_second: f64,
-    /// Includes the locks that warmed the clients up.
-    total: f64,
 }
 
 fn heading(columns: &[&str]) -> Result<(), Failure> {

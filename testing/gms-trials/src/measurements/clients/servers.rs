@@ -4,11 +4,13 @@
 //! host. The constructors return only when all three can serve requests, so startup is never
 //! measured. A *place* is the index of a host, from 0.
 
+use std::path::Path;
+
 use serde_json::Value;
 
 use super::Bench;
 use crate::harness::rivals::{Gms, HOSTS, Holder, Recipe, Rival, Settings, hosts};
-use crate::harness::{Cluster, Failure, Process, Running, SELDOM, Used, gms_or_default, name};
+use crate::harness::{Cluster, Failure, Process, Running, SELDOM, Used, name};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::Display)]
 #[strum(serialize_all = "lowercase")]
@@ -29,10 +31,14 @@ impl Servers {
     /// Starts `members` GMS members. The three voters have a host each, and the rest share a
     /// fourth.
     pub(super) fn gms(bench: &Bench<'_>, members: usize) -> Result<Self, Failure> {
-        let build = gms_or_default(bench.args.gms.clone())?;
-        let mut recipe = Gms::new("GMS", &build, Settings::Default, Holder::LeadAt);
+        Self::of_build(bench, &bench.builds[0], members)
+    }
+
+    /// The same with this build of `gms`.
+    pub(super) fn of_build(bench: &Bench<'_>, build: &Path, members: usize) -> Result<Self, Failure> {
+        let mut recipe = Gms::new("GMS", build, Settings::Default, Holder::LeadAt);
         (recipe.members, recipe.flags) = (members, "--http off".into());
-        let mut servers = Self::start(bench, System::Gms, &recipe)?;
+        let mut servers = Self::start(bench, System::Gms, build, &recipe)?;
         for place in 0..HOSTS {
             let at = servers.address(place);
             servers.until("the members did not get ready", |cluster| {
@@ -51,7 +57,8 @@ impl Servers {
         if !bench.has_etcd {
             return Ok(None);
         }
-        let mut servers = Self::start(bench, System::Etcd, &*Rival::Etcd.recipe(Settings::Default))?;
+        let mut servers =
+            Self::start(bench, System::Etcd, &bench.builds[0], &*Rival::Etcd.recipe(Settings::Default))?;
         for place in 0..HOSTS {
             servers.until("etcd did not get ready", |cluster| {
                 cluster.run(place, "etcdctl endpoint health").ok()
@@ -60,11 +67,12 @@ impl Servers {
         Ok(Some(servers))
     }
 
-    fn start(bench: &Bench<'_>, system: System, recipe: &dyn Recipe) -> Result<Self, Failure> {
-        let cluster = hosts(Some(&gms_or_default(bench.args.gms.clone())?), &bench.interrupt)?;
+    fn start(bench: &Bench<'_>, system: System, build: &Path, recipe: &dyn Recipe) -> Result<Self, Failure> {
+        let cluster = hosts(Some(build), &bench.interrupt)?;
         bench.python.install(&cluster.folder)?;
         bench.workers.install(&cluster.folder)?;
         cluster.write("lockers.py", include_str!("lockers.py"))?;
+        cluster.write("repeat.py", include_str!("repeat.py"))?;
         cluster.write("owners.py", include_str!("owners.py"))?;
         cluster.write("idle.py", include_str!("idle.py"))?;
         cluster.write("idler.py", include_str!("idler.py"))?;

@@ -1,7 +1,7 @@
-// Counts how often clients lock and unlock. No two want the same name, and each has its own connection.
+// Counts how often clients lock and unlock. Each has its own connection.
 // With the build tag etcd, they are clients of etcd.
 //
-// Usage: lockers ADDRESS CLIENTS used|new SECONDS
+// Usage: lockers ADDRESS CLIENTS own|new|shared SECONDS
 package main
 
 import (
@@ -10,7 +10,6 @@ import (
 	"os"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -27,21 +26,26 @@ func main() {
 	check(err)
 	length, err := time.ParseDuration(os.Args[4] + "s")
 	check(err)
+	names := os.Args[3]
 
-	var locks atomic.Int64
+	counts := make([]int, clients)
 	var warm, done sync.WaitGroup
 	var began time.Time
 	start := make(chan struct{})
-	count := func(own string) {
+	count := func(client int) {
+		own := fmt.Sprintf("%x-%d", os.Getpid(), client)
+		if names == "shared" {
+			own = fmt.Sprintf("%x", os.Getpid())
+		}
 		lockAndUnlock := connect(os.Args[1])
 		for i := 0; i < warmUp; i++ {
 			check(lockAndUnlock(own))
 		}
 		warm.Done()
 		<-start
-		for name := own; time.Since(began) < length; {
-			if number := locks.Add(1); os.Args[3] == "new" {
-				name = fmt.Sprint(own, "-", number)
+		for name := own; time.Since(began) < length; counts[client]++ {
+			if names == "new" {
+				name = fmt.Sprint(own, "-", counts[client])
 			}
 			check(lockAndUnlock(name))
 		}
@@ -50,12 +54,21 @@ func main() {
 	warm.Add(clients)
 	done.Add(clients)
 	for client := 0; client < clients; client++ {
-		go count(fmt.Sprintf("%x-%d", os.Getpid(), client))
+		go count(client)
 	}
 	warm.Wait()
 	began = time.Now()
 	close(start)
 	done.Wait()
-	rate := float64(locks.Load()) / time.Since(began).Seconds()
-	fmt.Printf(`{"per_second": %f, "total": %d}`+"\n", rate, locks.Load()+int64(clients*warmUp))
+	seconds := time.Since(began).Seconds()
+
+	locks, least := 0, counts[0]
+	for _, own := range counts {
+		locks += own
+		if own < least {
+			least = own
+		}
+	}
+	rate, leastShare := float64(locks)/seconds, float64(least*clients)/float64(locks)
+	fmt.Printf(`{"per_second": %f, "total": %d, "least_share": %f}`+"\n", rate, locks+clients*warmUp, leastShare)
 }
