@@ -66,6 +66,17 @@ pub(crate) enum DriveState {
     Held,
 }
 
+/// What the kernel may have for a read. A read that finds nothing is not free, and there would be
+/// two for each frame.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Unread {
+    /// Nothing until the poller's next event.
+    Nothing,
+    Bytes,
+    /// The end of the stream, or an error. It may follow bytes, and gets no event of its own then.
+    End,
+}
+
 /// A connection and its state.
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -78,6 +89,7 @@ pub(crate) struct Connection {
     pub(crate) purpose: Purpose,
     /// Not yet established.
     pub(crate) connecting: bool,
+    unread: Unread,
     crypto: StreamCrypto,
     /// Received plaintext that has not been delivered yet.
     reader: Assembler,
@@ -125,6 +137,7 @@ impl Connection {
             incoming,
             purpose,
             connecting: !incoming,
+            unread: Unread::Bytes,
             crypto,
             reader: Assembler::new(frame_bytes_max),
             outbox,
@@ -141,6 +154,15 @@ impl Connection {
     /// Returns the stream, for registration with the poller.
     pub(crate) fn stream_mut(&mut self) -> &mut TcpStream {
         &mut self.stream
+    }
+
+    /// Notes that the poller has reported the socket.
+    pub(crate) fn note_event(&mut self, has_ended: bool) {
+        if has_ended {
+            self.unread = Unread::End;
+        } else if self.unread == Unread::Nothing {
+            self.unread = Unread::Bytes;
+        }
     }
 
     /// Returns whether it is incoming and has authenticated with the cluster key.
@@ -228,9 +250,16 @@ impl Connection {
             if iteration.budget == 0 {
                 return Ok(DriveState::Again);
             }
+            if self.unread == Unread::Nothing {
+                return Ok(DriveState::Waits);
+            }
             match self.stream.read(&mut iteration.scratch) {
                 Ok(0) => return Err(End::Eof),
                 Ok(n) => {
+                    // A short read has emptied the socket.
+                    if n < iteration.scratch.len() && self.unread == Unread::Bytes {
+                        self.unread = Unread::Nothing;
+                    }
                     iteration.budget = iteration.budget.saturating_sub(n);
                     self.active_at = iteration.now;
                     self.crypto.read(&mut iteration.scratch[..n], &mut self.reader)?;
@@ -239,7 +268,10 @@ impl Connection {
                     }
                     self.hand_over(iteration, shared)?;
                 }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(DriveState::Waits),
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
+                    self.unread = Unread::Nothing;
+                    return Ok(DriveState::Waits);
+                }
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => return Err(End::Failed(e)),
             }

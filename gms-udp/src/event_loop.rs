@@ -146,7 +146,12 @@ impl EventLoop {
                     self.errors_left |= event.is_error();
                 }
                 LISTENER => self.accepts_left = true,
-                Token(serial) => self.streams.mark_ready(serial),
+                Token(serial) => {
+                    // Read datagrams first, so that later data or a close on a connection can't
+                    // overtake them.
+                    self.datagrams_left = true;
+                    self.streams.handle_event(serial, event.is_read_closed() || event.is_error());
+                }
             }
         }
         self.resumes = self.iterate();

@@ -20,7 +20,7 @@ use gms_net::source::Source;
 use gms_net::watch::{Responder, Sharing};
 use mio::Waker;
 use mio::net::UdpSocket;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use crate::counters::Counters;
 use crate::crypto::datagrams::{DatagramCrypto, Salt};
@@ -110,6 +110,10 @@ pub(crate) struct Shared {
     pub(crate) sealed: Mutex<SealedBatch>,
     commands: Mutex<Commands>,
     waker: Waker,
+    /// Takes the place of `waker` once the loop is a task. Most callers then share its thread, and
+    /// need no system call to wake it.
+    pub(crate) task_waker: Notify,
+    is_task: AtomicBool,
     closing: AtomicBool,
     /// Whether a member has asked to run the loop on its own thread.
     wanted: AtomicBool,
@@ -149,6 +153,8 @@ impl Shared {
             sealed: Mutex::default(),
             commands: Mutex::default(),
             waker,
+            task_waker: Notify::new(),
+            is_task: AtomicBool::new(false),
             closing: AtomicBool::new(false),
             wanted: AtomicBool::new(false),
             ended: Ended::default(),
@@ -236,7 +242,16 @@ impl Shared {
         mem::take(&mut commands.queue)
     }
 
+    /// Has later calls of [`Self::wake`] use `task_waker`.
+    #[cfg(unix)]
+    pub(crate) fn become_task(&self) {
+        self.is_task.store(true, Ordering::Release);
+    }
+
     pub(crate) fn wake(&self) {
+        if self.is_task.load(Ordering::Acquire) {
+            return self.task_waker.notify_one();
+        }
         // This fails only if the waker's counter is full, and then a wake-up is already pending.
         let _ = self.waker.wake();
     }

@@ -175,8 +175,16 @@ impl Streams {
         }
     }
 
+    /// Notes that the poller has reported a connection, perhaps with its end.
+    pub(crate) fn handle_event(&mut self, serial: usize, has_ended: bool) {
+        if let Some(connection) = self.connections.get_mut(&serial) {
+            connection.note_event(has_ended);
+            self.mark_ready(serial);
+        }
+    }
+
     /// Queues a connection to be driven.
-    pub(crate) fn mark_ready(&mut self, serial: usize) {
+    fn mark_ready(&mut self, serial: usize) {
         if let Some(connection) = self.connections.get_mut(&serial)
             && !connection.queued
         {

@@ -43,6 +43,8 @@ impl EventLoop {
         let udp = register(self.take_udp_from_queue()?, DATAGRAM_OR_ERROR)?;
         let (mut alarm, mut alarm_at) = (pin!(sleep(Duration::ZERO)), Timestamp::FAR_FUTURE);
         let mut needs_iteration = true;
+        let shared = self.shared();
+        shared.become_task();
         while !self.shared.is_closing() {
             if needs_iteration && self.run_iterations()? {
                 tokio::task::yield_now().await;
@@ -80,6 +82,8 @@ impl EventLoop {
                     self.resumes = self.shared.inbox.deliver(&mut self.iteration.arrived, self.streams.has_held());
                     needs_iteration = self.has_work();
                 }
+                // Last, so that a flood of commands can't keep datagrams waiting.
+                () = shared.task_waker.notified() => {}
             }
         }
         Ok(())
@@ -97,9 +101,8 @@ impl EventLoop {
     /// Runs a bounded number of iterations without blocking. Returns whether work is left.
     fn run_iterations(&mut self) -> io::Result<bool> {
         for _ in 0..ITERATIONS_IN_A_ROW {
-            // Always read datagrams first, so that later data or a close on a TCP connection can't
-            // overtake them.
-            self.datagrams_left = true;
+            // Work that is left over has no new event, and may read a connection too.
+            self.datagrams_left |= self.has_work() || self.streams.has_held();
             self.wait_and_iterate(Some(Duration::ZERO))?;
             if !self.has_work() {
                 return Ok(false);
