@@ -26,23 +26,26 @@ const ROLE_BYTES_MAX: usize = 2 << 20;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     changes: VecDeque<Decided>,
+    /// The sum of [`role_bytes`] over `changes`.
+    role_bytes: usize,
 }
 
 impl History {
     /// Appends the change that made the installed view. `None` means that this member skipped
     /// views, and clears the log, which must have no gaps.
     pub(crate) fn push(&mut self, decided: Option<Decided>) {
-        match decided {
-            Some(decided) => self.changes.push_back(decided),
-            None => self.changes.clear(),
+        let Some(decided) = decided else {
+            *self = Self::default();
+            return;
+        };
+        self.role_bytes += role_bytes(&decided.change);
+        self.changes.push_back(decided);
+        // The newest change stays, however large it is.
+        while self.changes.len() > CHANGES_MAX || (self.role_bytes > ROLE_BYTES_MAX && self.changes.len() > 1)
+        {
+            let oldest = self.changes.pop_front().expect("the log is not empty");
+            self.role_bytes -= role_bytes(&oldest.change);
         }
-        let mut bytes = 0;
-        let fitting = self.changes.iter().rev().take(CHANGES_MAX).take_while(|decided| {
-            bytes += role_bytes(&decided.change);
-            bytes <= ROLE_BYTES_MAX
-        });
-        let surplus = self.changes.len().saturating_sub(fitting.count().max(1));
-        self.changes.drain(..surplus);
     }
 
     /// Saves memory by making recent changes share their member records with `view`.

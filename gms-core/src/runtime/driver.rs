@@ -318,7 +318,7 @@ impl Driver {
         });
         tokio::select! {
             has_slept = receive => return has_slept,
-            report = effects.wait(), if effects.is_busy() => completions.extend(report),
+            report = effects.next_completion(), if effects.is_busy() => completions.push(report),
             request = requests.recv(), if self.requests_open => match request {
                 Some(request) => queued_requests.push(request),
                 None => self.requests_open = false,
@@ -517,6 +517,8 @@ impl Driver {
         let state = self.engine.state();
         let view = if state == State::Excluded { None } else { self.engine.node().view() };
         let known = self.shared.published().view.clone();
+        // For other members, `is_lock_traffic` decides whether a later view calls for a look at the seeds.
+        let follows_seeds = known.is_none() || self.replica.is_some();
         let is_new = |view: &&Arc<View>| !known.is_some_and(|known| Arc::ptr_eq(&known, view));
         if let Some(view) = view.filter(is_new) {
             self.warnings.handle_view(self.last_now, view);
@@ -524,7 +526,7 @@ impl Driver {
             if let Some(file) = &mut self.token_file {
                 file.store(view.token());
             }
-            self.seeds_changed = true;
+            self.seeds_changed |= follows_seeds;
         }
         let (me, view, lease) = (Arc::clone(&self.me), view.cloned(), self.engine.node().lease());
         let cluster_time =

@@ -290,6 +290,16 @@ impl Effects {
         }
     }
 
+    /// Waits for a result. Most tasks are frames that were sent, and have none. This method is cancel
+    /// safe.
+    pub(super) async fn next_completion(&mut self) -> Completion {
+        loop {
+            if let Some(completion) = self.wait().await {
+                return completion;
+            }
+        }
+    }
+
     /// Appends all available results to `into`, without waiting.
     pub(super) fn take(&mut self, into: &mut Vec<Completion>) {
         into.append(&mut self.rejected);

@@ -322,6 +322,9 @@ impl Driver {
     pub(super) fn is_lock_traffic(&mut self, event: &Event) -> bool {
         let Event::ViewInstalled(change) = event else { return false };
         let before = self.installed.replace(Arc::clone(&change.view));
-        before.is_some_and(|before| only_locks_differ(&before, &change.view))
+        let is_lock_traffic = before.is_some_and(|before| only_locks_differ(&before, &change.view));
+        // That takes another iteration, which each lock would cost every member twice.
+        self.seeds_changed |= !is_lock_traffic;
+        is_lock_traffic
     }
 }
