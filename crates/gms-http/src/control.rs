@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use gms_core::clients::{ClaimRequest, StoppedTurn};
+use gms_core::clients::{ClaimRequest, ClaimState, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::internal::{
@@ -132,6 +132,12 @@ pub(crate) trait Control: Send + Sync + 'static {
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError>;
     /// Opens a claim for a client.
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError>;
+    /// The same, with a renewal of the offers that come within `patience`.
+    async fn claim_and_renew(
+        &self,
+        request: ClaimRequest,
+        patience: Duration,
+    ) -> Result<(ClientClaim, ClaimState), ClaimError>;
     /// Begins a session for a client.
     fn session(&self) -> Result<ClientSession, ClaimError>;
     /// Passes on a client's word that turns have stopped, unless too many wait.
@@ -284,6 +290,14 @@ impl Control for Gms {
 
     async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
         Self::claim(self, request).await
+    }
+
+    async fn claim_and_renew(
+        &self,
+        request: ClaimRequest,
+        patience: Duration,
+    ) -> Result<(ClientClaim, ClaimState), ClaimError> {
+        Self::claim_and_renew(self, request, patience).await
     }
 
     fn session(&self) -> Result<ClientSession, ClaimError> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_api::testing::{alone, sample};
-use gms_core::clients::ClaimRequest;
+use gms_core::clients::{ClaimRequest, ClaimState};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
@@ -144,6 +144,14 @@ impl Control for Fake {
     }
 
     async fn claim(&self, _: ClaimRequest) -> Result<ClientClaim, ClaimError> {
+        Err(ClaimError::NoMajority)
+    }
+
+    async fn claim_and_renew(
+        &self,
+        _: ClaimRequest,
+        _: Duration,
+    ) -> Result<(ClientClaim, ClaimState), ClaimError> {
         Err(ClaimError::NoMajority)
     }
 

@@ -102,6 +102,15 @@ pub struct ClaimState {
     pub obstacle: Option<ClaimError>,
 }
 
+impl ClaimState {
+    /// Whether a client that has just opened the claim should hear of this: an offer, or why none will come.
+    #[doc(hidden)]
+    pub const fn ends_first_wait(&self) -> bool {
+        // Every free lock is undecided for a moment.
+        !self.turns.is_empty() || !matches!(self.obstacle, None | Some(ClaimError::Undecided))
+    }
+}
+
 /// A term of ownership that a member offers to a client, or that the client has taken.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]

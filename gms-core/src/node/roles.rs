@@ -119,6 +119,12 @@ impl Node {
         self.turns.poll_changed()
     }
 
+    /// Whether [`Node::apply_role_requests`] has anything to do.
+    #[cfg(feature = "runtime")]
+    pub(crate) const fn has_unapplied_role_requests(&self) -> bool {
+        self.followed.is_outdated
+    }
+
     /// Carries out what the application has asked for since the last input. Returns whether there
     /// was anything.
     pub(crate) fn apply_role_requests(&mut self, now: Timestamp) -> bool {

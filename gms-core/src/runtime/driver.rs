@@ -300,7 +300,9 @@ impl Driver {
     }
 
     fn deadline(&self) -> Timestamp {
-        if self.effects.has_completions() || self.seeds_changed {
+        // A renewal among the last outputs may have an address to publish.
+        let has_role_requests = self.engine.node().has_unapplied_role_requests();
+        if self.effects.has_completions() || self.seeds_changed || has_role_requests {
             return Timestamp::ZERO;
         }
         let engine = self.engine.poll_timeout().unwrap_or(Timestamp::FAR_FUTURE);

@@ -9,7 +9,7 @@
 //! task as a [`Grant`]. A future can be cancelled while its grant is in the channel, so both claims
 //! and grants release themselves when dropped.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -186,6 +186,8 @@ pub(super) struct ClaimHandle {
     is_own_role: bool,
     /// Whether the kernel kills this process if it holds on to a turn that has ended.
     pub(super) kill_if_late: bool,
+    /// Set once the driver has said that a client's claim has ended. Its drop then need not wake the driver.
+    pub(super) has_ended: AtomicBool,
     pub(super) shared: Arc<Shared>,
     pub(super) requests: RequestQueue,
 }
@@ -204,6 +206,7 @@ impl ClaimHandle {
             name: request.name.clone(),
             is_own_role: request.is_own_role(),
             kill_if_late: request.options.kill_if_late,
+            has_ended: AtomicBool::new(false),
             shared: Arc::clone(shared),
             requests: requests.clone(),
         });
@@ -245,6 +248,9 @@ impl ClaimHandle {
 
 impl Drop for ClaimHandle {
     fn drop(&mut self) {
+        if *self.has_ended.get_mut() {
+            return;
+        }
         // A role that a panic drops has not finished, so status must miss it.
         let has_died = self.is_own_role && std::thread::panicking();
         // Queue the release before freeing the name, so that the engine ends this claim before the
@@ -301,7 +307,7 @@ pub(super) type ClaimUpdate = Result<ClaimState, ClaimError>;
 /// its turns.
 #[derive(Debug)]
 pub(super) enum Listener {
-    Client(watch::Sender<ClaimUpdate>),
+    Client(ClientListener),
     Local(LocalListener),
 }
 
@@ -309,13 +315,21 @@ impl Listener {
     /// Reports that the claim and all its turns have ended.
     pub(super) fn end(self, why: ClaimError) {
         match self {
-            Self::Client(state) => drop(state.send_replace(Err(why))),
+            Self::Client(client) => drop(client.updates.send_replace(Err(why))),
             Self::Local(LocalListener { turns, grants, .. }) => {
                 drop(turns);
                 drop(grants.send(Err(why)));
             }
         }
     }
+}
+
+/// The driver's end of a client's claim.
+#[derive(Debug)]
+pub(super) struct ClientListener {
+    pub(super) updates: watch::Sender<ClaimUpdate>,
+    /// Gets the result of a renewal that names the first offers, for as long as the client waits for that.
+    pub(super) first_renewal: Option<oneshot::Sender<ClaimUpdate>>,
 }
 
 /// The driver's end of a local claim for a role, a lock or a group of shards.

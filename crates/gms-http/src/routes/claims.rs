@@ -41,11 +41,16 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
     // `renew=true` accepts the offers at once.
     let renews = call.head.uri.query().is_some_and(|query| query.split('&').any(|it| it == "renew=true"));
     let app = call.into_app();
-    let claim = app.control.claim(wanted).await?;
-    // Every free lock is undecided for a moment.
-    let is_stuck = |state: &ClaimState| !matches!(state.obstacle, None | Some(ClaimError::Undecided));
-    // A client that hangs up during this wait drops the claim, and leaves the queue at once.
-    let state = wait(&claim, request.wait_ms, |state| !state.turns.is_empty() || is_stuck(state)).await?;
+    // A client that hangs up during the wait drops the claim, and leaves the queue at once.
+    //= docs/protocol.md#cl-6
+    let (claim, state) = if renews {
+        let patience = request.wait_ms.map_or(Duration::MAX, Duration::from_millis);
+        app.control.claim_and_renew(wanted, patience).await?
+    } else {
+        let claim = app.control.claim(wanted).await?;
+        let state = wait(&claim, request.wait_ms, ClaimState::ends_first_wait).await?;
+        (claim, state)
+    };
     // Through this channel, `define` later publishes the job's command.
     let definer = request.role.as_ref().map(|role| {
         let definer = Definer::default();
@@ -53,12 +58,6 @@ pub(super) async fn open(call: Call<ClaimRequest>) -> Result<Claim, Problem> {
         definer
     });
     let id = app.claims.insert(claim, death, registration, definer)?;
-    //= docs/protocol.md#cl-6
-    if renews && !state.turns.is_empty() {
-        let offers = state.turns.into_iter().map(|turn| (turn.role, turn.token)).collect();
-        let state = app.claims.counted(&id)?.renew(offers).await?;
-        return Ok(convert::claim(id, state));
-    }
     Ok(convert::claim(id, state))
 }
 

@@ -302,7 +302,18 @@ impl Driver {
         self.turns_changed |= matches!(listener, Listener::Local(_));
         match (listener, update) {
             (_, Err(why)) => self.listeners.remove(&id).expect("it was just there").end(why),
-            (Listener::Client(sender), state) => drop(sender.send_replace(state)),
+            (Listener::Client(client), Ok(state)) => {
+                let reply = client.first_renewal.take_if(|_| state.ends_first_wait());
+                let renewal = reply.filter(|reply| !reply.is_closed()).map(|reply| {
+                    let offers = state.turns.iter().map(|turn| (turn.role.clone(), turn.token)).collect();
+                    (reply, self.engine.call_claim(now, id, ClaimCall::Renew(offers)))
+                });
+                // Time that a renewal grants must reach only the request that asked for it.
+                drop(client.updates.send_replace(Ok(state)));
+                if let Some((reply, renewed)) = renewal {
+                    drop(reply.send(renewed));
+                }
+            }
             (Listener::Local(task), Ok(state)) => {
                 let grants = task.follow(state, &self.shared);
                 if !grants.is_empty() {

@@ -10,8 +10,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::clients::{
     ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
@@ -19,8 +20,11 @@ use crate::clients::{
 use crate::engine::{ClaimCall, ClaimRelease};
 use crate::model::token::Token;
 use crate::roles::{Entry, Report};
+use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{ClaimHandle, ClaimUpdate, ClientCall, Listener, Request, RequestQueue};
+use crate::runtime::request::{
+    ClaimHandle, ClaimUpdate, ClientCall, ClientListener, Listener, Request, RequestQueue,
+};
 
 impl Gms {
     /// Asks for a role, a lock or shards on behalf of another program.
@@ -34,16 +38,57 @@ impl Gms {
     /// Fails if the request is invalid or over a limit. A
     /// request without waiting also fails like [`Gms::try_lock`].
     pub async fn claim(&self, request: ClaimRequest) -> Result<ClientClaim, ClaimError> {
-        let ((_, requests), waits) = (self.parts(), request.waits);
-        let (sender, mut update) = watch::channel(Err(ClaimError::Stopped));
-        let permit = requests.acquire_permits(0).await.ok_or(ClaimError::Stopped)?;
-        let claim = ClaimHandle::open(self.parts(), request, Some(permit), |_| Listener::Client(sender));
-        loop {
-            requests.unless_stopped(update.changed()).await?;
-            if !update.borrow_and_update().as_ref().map_err(Clone::clone)?.turns.is_empty() || waits {
-                return Ok(ClientClaim { claim, update });
-            }
-        }
+        let waits = request.waits;
+        let claim = self.open_claim(request, None).await?;
+        claim.opened(waits).await?;
+        Ok(claim)
+    }
+
+    /// Like [`Gms::claim`], and waits up to `patience` for [a reason to answer](ClaimState::ends_first_wait).
+    ///
+    /// The member's own thread then renews the claim and its offers, which saves a lock several hops
+    /// between threads. The state has no time if the wait ended first.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Gms::claim`].
+    #[doc(hidden)]
+    pub async fn claim_and_renew(
+        &self,
+        request: ClaimRequest,
+        patience: Duration,
+    ) -> Result<(ClientClaim, ClaimState), ClaimError> {
+        let waits = request.waits;
+        let (reply, renewed) = oneshot::channel();
+        let claim = self.open_claim(request, Some(reply)).await?;
+        let mut untold = Untold(Some(Arc::clone(&claim.claim)));
+        // The client must still be in time for its next renewal.
+        let limit = self.view().map_or(Duration::ZERO, |view| view.timing().member_timeout / 4);
+        let gives_up = async {
+            alarm::sleep(patience.min(limit)).await;
+            claim.opened(waits).await
+        };
+        let state = tokio::select! {
+            biased;
+            // The driver drops the sender if the claim ends, and the state has the reason.
+            renewed = renewed => renewed.unwrap_or_else(|_| claim.state())?,
+            opened = gives_up => opened.and_then(|()| claim.state())?,
+        };
+        untold.0 = None;
+        Ok((claim, state))
+    }
+
+    /// Queues the opening of a claim. Its state means nothing until it is [opened](ClientClaim::opened).
+    async fn open_claim(
+        &self,
+        request: ClaimRequest,
+        first_renewal: Option<oneshot::Sender<ClaimUpdate>>,
+    ) -> Result<ClientClaim, ClaimError> {
+        let (updates, update) = watch::channel(Err(ClaimError::Stopped));
+        let permit = self.parts().1.acquire_permits(0).await.ok_or(ClaimError::Stopped)?;
+        let listener = Listener::Client(ClientListener { updates, first_renewal });
+        let claim = ClaimHandle::open(self.parts(), request, Some(permit), |_| listener);
+        Ok(ClientClaim { claim, update })
     }
 
     /// Releases turns in which a client has stopped working, even if another member granted them.
@@ -75,6 +120,18 @@ impl Gms {
     /// That is a valid turn of this process, or one in which a client of this member has time left.
     pub async fn active_turn(&self, role: &str) -> Option<Token> {
         self.parts().1.call(0, |reply| ClientCall::Active { role: role.to_owned(), reply }).await?
+    }
+}
+
+/// Closes a claim if its caller is cancelled. The client has not heard of any time that the claim has
+/// got, so others need not wait for that to run out.
+struct Untold(Option<Arc<ClaimHandle>>);
+
+impl Drop for Untold {
+    fn drop(&mut self) {
+        if let Some(claim) = &self.0 {
+            claim.release(ClaimRelease::Closed);
+        }
     }
 }
 
@@ -162,7 +219,9 @@ impl ClientClaim {
 
     /// Waits until the claim has ended, and returns why.
     pub async fn ended(&self) -> ClaimError {
-        self.changed(u64::MAX).await.err().unwrap_or(ClaimError::Stopped)
+        let why = self.changed(u64::MAX).await.err().unwrap_or(ClaimError::Stopped);
+        self.claim.has_ended.store(true, Ordering::Relaxed);
+        why
     }
 
     /// Reports that the client has stopped working in these turns. Other clients' turns are
@@ -190,6 +249,17 @@ impl ClientClaim {
     /// crashed. After [`close`](Self::close), it does not.
     pub async fn close_dead(&self) {
         self.stop(0, ClaimRelease::Dead).await;
+    }
+
+    /// Waits for the driver's first word on the claim. Unless the claim `waits`, that is an offer.
+    async fn opened(&self, waits: bool) -> Result<(), ClaimError> {
+        let mut update = self.update.clone();
+        loop {
+            self.claim.requests.unless_stopped(update.changed()).await?;
+            if !update.borrow_and_update().as_ref().map_err(Clone::clone)?.turns.is_empty() || waits {
+                return Ok(());
+            }
+        }
     }
 
     async fn stop(&self, turns: usize, how: ClaimRelease) -> Option<Vec<(String, Token)>> {

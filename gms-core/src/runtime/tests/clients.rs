@@ -35,6 +35,26 @@ async fn renew(claim: &ClientClaim, turn: &[(String, Token)]) -> Duration {
 }
 
 #[gms_lab::test]
+//= docs/protocol.md#cl-6
+async fn an_opening_renews_only_while_its_caller_waits() {
+    let [_m0, m1, m2] = ready(&MemoryNetwork::new()).await;
+    let lock = || ClaimRequest::lock("l").options(RoleOptions::new().address("a:1"));
+    let (holder, state) = m1.claim_and_renew(lock().without_waiting(), Duration::ZERO).await.unwrap();
+    assert!(state.turns[0].valid_for.is_some());
+    assert_eq!(holder.state().unwrap().turns[0].valid_for, None, "a poll must get no time");
+    until(&m2, |view| view.role_address("l") == Some("a:1")).await;
+
+    let refused = m2.claim_and_renew(lock().without_waiting(), Duration::MAX).await;
+    assert!(matches!(refused, Err(ClaimError::Held { .. })), "{refused:?}");
+    let (waiter, state) = m2.claim_and_renew(lock(), Duration::ZERO).await.unwrap();
+    assert_eq!(state.turns, []);
+    holder.close().await;
+    let turn = offer(&waiter).await;
+    assert_eq!(m2.active_turn("l").await, None, "the late offer was renewed");
+    renew(&waiter, &turn).await;
+}
+
+#[gms_lab::test]
 //= docs/protocol.md#ro-12
 async fn the_address_follows_the_turn() {
     let [m0, m1, m2] = ready(&MemoryNetwork::new()).await;
