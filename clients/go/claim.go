@@ -72,12 +72,15 @@ type claim struct {
 	news                  chan struct{} // The session has applied an answer.
 	dismissed             chan error    // The session renews this claim no more.
 
+	returning sync.Mutex // Held while shards are released.
+
 	mu      sync.Mutex
 	state   claimState
 	turns   map[string]*Turn  // Each role's last turn stays here, so that a late answer can't revive it.
 	begun   []*Turn           // Those that step has yet to return.
 	secrets map[turnID]string // Of the turns and offers that were not given back.
 	renewAt time.Duration
+	stopped []turnID // The shards for the next release.
 }
 
 // open makes a claim whose turns derive from parent. It gives up soon after ctx ends.
@@ -377,11 +380,28 @@ func (c *claim) isSpent() bool {
 	return c.request.Shards == nil && len(c.turns) > 0 && !c.hasTurn()
 }
 
-// giveBack releases a turn, or closes the claim if that is nil. The work must have stopped (cl-3).
-func (c *claim) giveBack(t *Turn) {
+// returnShard releases a shard, together with all that stop while an earlier release is under way.
+// Each release makes the member list all turns again, so single ones would cost their square.
+func (c *claim) returnShard(t *Turn) {
+	c.mu.Lock()
+	c.stopped = append(c.stopped, t.id)
+	c.mu.Unlock()
+	c.returning.Lock()
+	defer c.returning.Unlock()
+	c.mu.Lock()
+	turns := c.stopped
+	c.stopped = nil
+	c.mu.Unlock()
+	if turns != nil {
+		c.giveBack(turns)
+	}
+}
+
+// giveBack releases turns, or closes the claim if that is nil. The work must have stopped (cl-3).
+func (c *claim) giveBack(turns []turnID) {
 	verb, body := "/close", any(struct{}{})
-	if t != nil {
-		verb, body = "/release", turnsRequest{[]turnID{t.id}}
+	if turns != nil {
+		verb, body = "/release", turnsRequest{turns}
 	}
 	if c.failed.Load() && !c.silent.Load() {
 		// Otherwise the cluster would take the role as finished, and not miss it.
@@ -391,18 +411,23 @@ func (c *claim) giveBack(t *Turn) {
 		UnknownClaim bool `json:"unknown_claim"`
 	}
 	err := c.at.call(context.Background(), c.interval+c.timeout(), c.path+verb, body, &answer)
-	if stopped := c.takeSecrets(t); len(stopped) > 0 && (err != nil || answer.UnknownClaim) {
+	if stopped := c.takeSecrets(turns); len(stopped) > 0 && (err != nil || answer.UnknownClaim) {
 		// The program may exit next.
 		<-c.client.releaseAnywhere(stopped)
 	}
 }
 
-// takeSecrets removes the secret of a turn, or all if that is nil.
-func (c *claim) takeSecrets(t *Turn) (stopped []stoppedTurn) {
+// takeSecrets removes the secrets of these turns, or all if that is nil.
+func (c *claim) takeSecrets(turns []turnID) (stopped []stoppedTurn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, secret := range c.secrets {
-		if t == nil || t.id == id {
+	if turns == nil {
+		for id := range c.secrets {
+			turns = append(turns, id)
+		}
+	}
+	for _, id := range turns {
+		if secret, ok := c.secrets[id]; ok {
 			stopped = append(stopped, stoppedTurn{id, secret, now() + 5*c.interval})
 			delete(c.secrets, id)
 		}

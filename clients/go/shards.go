@@ -98,7 +98,7 @@ func (s *share) start(t *Turn) {
 			// While all shards stop, a released one would only be offered to this claim again.
 			if s.ctx.Err() == nil {
 				t.end()
-				s.claim.giveBack(t)
+				s.claim.returnShard(t)
 			}
 		}()
 		// Work that has overrun its turn must not meet its successor in this process.

@@ -5,7 +5,8 @@ from unittest import mock
 
 from gms_client import Role, shard_of
 from gms_client._claim import Claim
-from support import Case, background, eventually
+from gms_client._endpoint import Endpoint
+from support import DEADLINE, Case, background, eventually
 
 
 class Roles(Case):
@@ -85,6 +86,26 @@ class Shards(Case):
 
         eventually(lambda: all(is_routed(key, count) for key in "abcdefgh" for count in (None, 12)))
         self.assertIsNone(reader.owner_of("post", "a"))
+
+    def test_shards_that_stop_together_share_a_release(self):
+        member = self.member()
+        shards = self.client(member).shards(self.job, 20)
+        self.addCleanup(shards.close)
+        turns = list(islice(shards, 20))
+        sizes, real = [], Endpoint.request
+
+        def request(endpoint, path, body=None, *rest):
+            if path.endswith("/release"):
+                sizes.append(len(body["turns"]))
+                # The first answer is slow.
+                eventually(lambda: not any(turn.remaining for turn in turns))
+            return real(endpoint, path, body, *rest)
+
+        with mock.patch.object(Endpoint, "request", request):
+            for release in [background(turn.release) for turn in turns]:
+                release.result(DEADLINE)
+        self.assertEqual(sum(sizes), 20)
+        self.assertLess(len(sizes), 10)
 
     def test_leaving_the_loop_keeps_shards_in_work(self):
         client = self.client(self.member())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import sys
 import threading
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -46,6 +47,9 @@ class Claim:
         self._joins_at = now() + self._interval() if self._is_lock else -math.inf
         self._is_shared = False
         self._is_lost = False
+        # Shards whose work has stopped, and the lock of the thread that tells the member.
+        self._returned: deque[Grant] = deque()
+        self._returning = threading.RLock()
         # Guards the fields below. Reentrant, because a signal handler may close the client.
         self._lock = threading.RLock()
         # Each role's last turn stays here, so that a late answer can't revive it.
@@ -156,9 +160,23 @@ class Claim:
             if goes_on:
                 self._in_use.discard(grant)
         if goes_on:
-            self._give_back([grant])
+            self._return_shard(grant)
         else:
             self.withdraw(grant)
+
+    def _return_shard(self, grant: Grant) -> None:
+        """Releases a shard, together with all that stop while an earlier release is under way.
+
+        Each release makes the member list all turns again, so single ones would cost their square.
+        """
+        self._returned.append(grant)
+        with self._returning:
+            grants = []
+            with suppress(IndexError):
+                while True:
+                    grants.append(self._returned.popleft())
+            if grants:
+                self._give_back(grants)
 
     def _release_unused(self) -> None:
         """Gives back turns that were lost or asked for before the application took them."""

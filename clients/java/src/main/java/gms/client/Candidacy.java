@@ -452,7 +452,7 @@ final class Candidacy {
                 if (!grant.handoverAsked) {
                     pauseUntil(began + PACE);
                 }
-                from.giveBack(grant);
+                from.returnShard(grant);
             }
         }
     }

@@ -8,8 +8,12 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 
 /** A claim at one member, as docs/reference/clients.md describes it. Either {@code step} or the session renews it. */
 final class Claim {
@@ -37,6 +41,9 @@ final class Claim {
     private final String path;
     /** The secrets of the turns and offers that were not given back, by their names. */
     private final Map<JsonObject, String> secrets = new ConcurrentHashMap<>();
+    /** The names of the shards for the next release. */
+    private final Queue<JsonObject> returned = new ConcurrentLinkedQueue<>();
+    private final Lock returning = new ReentrantLock();
     private final long joinsAt;
     private JsonObject state;
     private List<JsonObject> listed;
@@ -244,10 +251,30 @@ final class Claim {
         return new Unavailable(at.address + ": " + detail, code);
     }
 
-    /** Releases a turn, or closes the claim if that is null. The work must have stopped (cl-3). */
-    void giveBack(Grant grant) {
+    /**
+     * Releases a shard, together with all that stop while an earlier release is under way. Each release makes the
+     * member list all turns again, so single ones would cost their square.
+     */
+    void returnShard(Grant grant) {
+        returned.add(name(grant.role, grant.token));
+        returning.lock();
+        try {
+            List<JsonObject> names = new ArrayList<>();
+            for (JsonObject name = returned.poll(); name != null; name = returned.poll()) {
+                names.add(name);
+            }
+            if (!names.isEmpty()) {
+                giveBack(names);
+            }
+        } finally {
+            returning.unlock();
+        }
+    }
+
+    /** Releases the named turns, or closes the claim if that is null. The work must have stopped (cl-3). */
+    void giveBack(List<JsonObject> names) {
         JsonArray stopped = new JsonArray();
-        for (JsonObject name : grant == null ? secrets.keySet() : Set.of(name(grant.role, grant.token))) {
+        for (JsonObject name : names == null ? secrets.keySet() : names) {
             String secret = secrets.remove(name);
             if (secret != null) {
                 JsonObject turn = name.deepCopy();
@@ -259,7 +286,7 @@ final class Claim {
             if (hasFailed && !isSilent && request.has("role")) {
                 reportFailure();
             }
-            if (!isTakenBack(grant) && !stopped.isEmpty()) {
+            if (!isTakenBack(names) && !stopped.isEmpty()) {
                 client.releases.send(stopped, Clock.now() + 5 * interval);
             }
         } catch (InterruptedException e) {
@@ -276,15 +303,15 @@ final class Claim {
         }
     }
 
-    private boolean isTakenBack(Grant grant) throws InterruptedException {
+    private boolean isTakenBack(List<JsonObject> names) throws InterruptedException {
         JsonObject body = new JsonObject();
-        if (grant != null) {
+        if (names != null) {
             JsonArray named = new JsonArray();
-            named.add(name(grant.role, grant.token));
+            names.forEach(named::add);
             body = turns(named);
         }
         try {
-            return !Text.flag(call(grant == null ? "/close" : "/release", body, interval), "unknown_claim");
+            return !Text.flag(call(names == null ? "/close" : "/release", body, interval), "unknown_claim");
         } catch (GmsException e) {
             Client.LOG.log(System.Logger.Level.DEBUG, "could not give a turn back to its member", e);
             return false;
