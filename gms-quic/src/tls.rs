@@ -222,6 +222,8 @@ fn incoming_transport(idle: Duration) -> TransportConfig {
 /// discovery is off because it keeps sending probes, and QUIC needs 1200 bytes anyway.
 fn transport(idle: Duration, rtt: Duration) -> TransportConfig {
     // A delayed acknowledgement would wake both sides a second time for each heartbeat.
+    // Only the voters of a large cluster answer heartbeats, and could send both in one packet. But
+    // quinn fixes this setting at the dial, and a joiner dials them before it knows the cluster's size.
     let mut acknowledge_at_once = AckFrequencyConfig::default();
     acknowledge_at_once.ack_eliciting_threshold(VarInt::from_u32(0));
     let mut config = TransportConfig::default();
