@@ -33,6 +33,9 @@
 //! A thread named `gms-quic` runs quinn. Nothing blocks on a peer, and [`Limits`] bounds the
 //! resources that peers can use.
 //!
+//! **A quicker start.** AWS-LC, which does the cryptography, first spends tens of milliseconds on collecting
+//! entropy. If you build with `AWS_LC_SYS_NO_JITTER_ENTROPY=1`, it takes its seed from the kernel instead.
+//!
 //! **Debug builds.** A peer whose address changes, as behind a NAT, can trip a
 //! [debug assertion in quinn](https://github.com/quinn-rs/quinn/issues/2658). To avoid that, set
 //! `debug-assertions = false` under `[profile.dev.package.quinn-proto]` in your `Cargo.toml`.
