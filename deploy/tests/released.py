@@ -2,4 +2,4 @@
 
 from engine import ROOT
 
-VERSION, COMMIT, _ = (ROOT / "gms-cli/tests/released/releases.txt").read_text().splitlines()[-1].split()
+VERSION, COMMIT, _ = (ROOT / "testing/released/releases.txt").read_text().splitlines()[-1].split()

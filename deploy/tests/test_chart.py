@@ -11,7 +11,7 @@ from typing import Any
 from engine import ROOT, attempt, run
 
 CHART = ROOT / "deploy/helm/gms"
-RECORDS = sorted(ROOT.glob("gms-cli/tests/released/*/chart"))
+RECORDS = sorted(ROOT.glob("testing/released/*/chart"))
 # Kubernetes refuses to change these in a StatefulSet, or to add to them. A Service or budget with another
 # selector would lose the old pods during the rollout.
 FIXED = re.compile(

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Has the newest release write the records that gms-cli/tests/released/README.md describes.
+"""Has the newest release write the records that testing/released/README.md describes.
 
 Usage, as root: record.py GMS [PART...]    Needs iproute2, nftables, libfaketime, tzdata and Helm.
 
@@ -28,7 +28,7 @@ from typing import Any
 Process = subprocess.Popen[bytes]
 
 ROOT = Path(__file__).resolve().parents[2]
-RECORDS = ROOT / "gms-cli/tests/released"
+RECORDS = ROOT / "testing/released"
 *_, PREVIOUS, NEWEST = (line.split() for line in (RECORDS / "releases.txt").read_text().splitlines())
 VERSION, COMMIT = NEWEST[:2]
 FOLDER = RECORDS / COMMIT[:7]

@@ -48,7 +48,7 @@ fn what_a_later_release_adds_is_kept() {
 
 #[test]
 fn a_released_history_is_rewritten_exactly() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../gms-cli/tests/released/5488347/history.jsonl");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/released/5488347/history.jsonl");
     for line in std::fs::read_to_string(file).unwrap().lines() {
         let rewrite =
             if line.contains("view_installed") { rewritten::<PastView> } else { rewritten::<Event> };

@@ -26,8 +26,8 @@ impl Folder {
         let folder = Self(tempfile::tempdir().unwrap());
         // Git gives the keys mode 644, which only a closed folder makes private.
         folder.chmod(".", 0o700);
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/5488347");
-        for file in released.read_dir().unwrap().map(Result::unwrap) {
+        let released = gms_lab::in_repository("testing/released/5488347");
+        for file in fs::read_dir(released).unwrap().map(Result::unwrap) {
             fs::copy(file.path(), folder.dir().join(file.file_name())).unwrap();
         }
         folder

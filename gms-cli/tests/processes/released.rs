@@ -1,7 +1,7 @@
 //! The promises of `docs/upgrades.md`: the newest release's interface remains, its
 //! clusters can be upgraded, and the files of every release open.
 //!
-//! `tests/released` holds what those builds wrote. Its README says how to record a release.
+//! `testing/released` holds what those builds wrote. Its README says how to record a release.
 
 mod clients;
 mod crontabs;

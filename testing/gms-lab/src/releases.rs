@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-const LIST: &str = include_str!("../../../gms-cli/tests/released/releases.txt");
+const LIST: &str = include_str!("../../released/releases.txt");
 
-/// One line of `gms-cli/tests/released/releases.txt`.
+/// One line of `testing/released/releases.txt`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Release {
     /// Such as `0.1.4`.
@@ -51,7 +51,7 @@ impl Release {
 
     /// The folder of what this release wrote.
     pub fn folder(self) -> String {
-        crate::in_repository(&format!("gms-cli/tests/released/{}", self.commit))
+        crate::in_repository(&format!("testing/released/{}", self.commit))
     }
 
     fn parse(line: &'static str) -> Self {

@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_released_file_is_correct() {
         for file in [
-            &include_bytes!("../../../tests/released/88f92a1/job.conf")[..],
+            &include_bytes!("../../../../testing/released/88f92a1/job.conf")[..],
             b"; a\n COMMAND = echo it's\nGMS_SCHEDULE=\"0 3 * * *\" \nGMS_PRIORITY=\nA=b",
             b"\xef\xbb\xbf# a\r\n# caf\xe9\r\nCOMMAND=true\r\nGMS_SCHEDULE=@daily\r\n",
         ] {

@@ -1,4 +1,4 @@
-//! Checks that this build reads the files of earlier releases, kept in `tests/released`, without loss.
+//! Checks that this build reads the files of earlier releases, kept in `testing/released`, without loss.
 
 use super::*;
 

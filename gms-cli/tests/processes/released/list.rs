@@ -19,7 +19,7 @@ fn the_manual_lists_the_same_releases() {
 
 #[test]
 fn each_folder_of_records_belongs_to_a_release() {
-    let entries = fs::read_dir(gms_lab::in_repository("gms-cli/tests/released")).unwrap().map(Result::unwrap);
+    let entries = fs::read_dir(gms_lab::in_repository("testing/released")).unwrap().map(Result::unwrap);
     let folders = entries.filter(|entry| entry.path().is_dir());
     let names: BTreeSet<_> = folders.map(|folder| folder.file_name().into_string().unwrap()).collect();
     let commits: BTreeSet<_> = Release::all().map(|release| release.commit.to_owned()).collect();

@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_released_file_keeps_its_addresses() {
-        let release = gms_lab::in_repository("gms-cli/tests/released/7a35d0b");
+        let release = gms_lab::in_repository("testing/released/7a35d0b");
         let last =
             LastAddresses::parse(&std::fs::read_to_string(format!("{release}/{ADDRESSES_FILE}")).unwrap());
         let seeds = [1, 2, 3].map(|n| {
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_released_replica_keeps_its_voters() {
-        let dir = gms_lab::in_repository("gms-cli/tests/released/1b17bb2/replicas/m0");
+        let dir = gms_lab::in_repository("testing/released/1b17bb2/replicas/m0");
         let last = LastAddresses::parse(&std::fs::read_to_string(format!("{dir}/{ADDRESSES_FILE}")).unwrap());
         let mut ports: Vec<_> = last.other_voters().iter().map(|(_, addr)| addr.port()).collect();
         ports.sort_unstable();
