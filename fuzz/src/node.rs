@@ -195,7 +195,7 @@ pub(super) fn span(stage: &mut Stage<'_>) -> Duration {
         n @ 0..12 => exact[n],
         12 => Duration::from_micros(stage.draw.wide() % 10_000_000),
         13 => t * 100,
-        14 => Duration::from_secs(86_400 * 365),
+        14 => Duration::from_hours(365 * 24),
         _ => interval - Duration::from_nanos(1),
     }
 }

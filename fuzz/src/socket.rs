@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 const MEMBER: MemberId = MemberId::from_bytes([b'm'; 16]);
 /// Nothing here waits for a timer, so whatever takes this long hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 /// Follows each datagram, to show that the transport has read it.
 const LAST: &[u8] = b"\x01last";
 

@@ -62,7 +62,7 @@ mod tests {
         let runtime = Builder::new_current_thread().build().unwrap();
         let (free, hang) = mpsc::channel();
         let read = runtime.block_on(async {
-            let reading = off_the_runtime(move || hang.recv_timeout(Duration::from_secs(60)));
+            let reading = off_the_runtime(move || hang.recv_timeout(Duration::from_mins(1)));
             let other = async { free.send(()).unwrap() };
             tokio::join!(reading, other).0
         });

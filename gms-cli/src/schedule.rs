@@ -22,7 +22,7 @@ const FIELDS: [(&str, &str); 5] = [
 ];
 /// How the error begins for a day that no year has.
 pub(crate) const NEVER: &str = "it never fires";
-const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
+const PERIOD_MAX: Duration = Duration::from_hours(366 * 24);
 
 /// The value of `--schedule`.
 #[derive(Clone, Debug)]

@@ -25,7 +25,7 @@ pub const MEMBERS_MAX: usize = 1024;
 /// Shortest member timeout: below it, scheduling noise of a loaded machine looks like death.
 pub const MEMBER_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// Longest member timeout.
-pub const MEMBER_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+pub const MEMBER_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 
 /// The cluster's timing. By default, all durations derive from the member timeout (T).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -325,7 +325,7 @@ impl Config {
         if let Some(seat) = self.seat.as_ref().filter(|seat| self.seeds.seat(seat).is_none()) {
             return Err(ConfigError::Seat(seat.clone()));
         }
-        let hour = Duration::from_secs(3600);
+        let hour = Duration::from_hours(1);
         let ms = Duration::from_millis(1);
         if let Some(timeout) = self.join_timeout {
             within("join-timeout", timeout, 100 * ms, 24 * hour, plain)?;

@@ -12,7 +12,7 @@ use time::OffsetDateTime;
 use crate::naming::certificate_name;
 
 /// New certificates are backdated this much, so that machines with slow clocks accept them.
-const BACKDATED: Duration = Duration::from_secs(3600);
+const BACKDATED: Duration = Duration::from_hours(1);
 
 /// A certificate and its private key, as PEM.
 #[derive(Clone, PartialEq, Eq)]
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn new_keys_use_the_curve_p256() {
-        let validity = Validity::for_next(Duration::from_secs(60));
+        let validity = Validity::for_next(Duration::from_mins(1));
         let ca = authority("ca", validity).unwrap();
         let member = member(&ca, "shop", "h1", validity).unwrap();
         for pem in [ca, member] {
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_time_beyond_the_last_date_ends_with_it() {
-        for time in [Duration::from_secs(3_000_000 * 24 * 60 * 60), Duration::MAX] {
+        for time in [Duration::from_hours(3_000_000 * 24), Duration::MAX] {
             assert_eq!(Validity::for_next(time).until.year(), 9999);
             assert_eq!(Validity::begins_in(time, time).from.year(), 9999);
             assert!(Validity::ended(time, time).until.year() < 0);

@@ -20,7 +20,7 @@ use crate::close_code::CloseCode;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A mismatch is over when it has not occurred for this long. That is longer than any pause between trials.
-const LASTS: Duration = Duration::from_secs(300);
+const LASTS: Duration = Duration::from_mins(5);
 /// The most mismatches that are remembered, which is enough for the largest cluster.
 const LOGGED_MAX: usize = 1024;
 

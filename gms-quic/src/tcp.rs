@@ -39,10 +39,10 @@ use crate::tcp_access::{Password, TcpAccess};
 /// its password within a round trip.
 const UNAUTHENTICATED_MAX: usize = 256;
 /// Idle time before a TCP keepalive probe.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
+const KEEPALIVE_IDLE: Duration = Duration::from_mins(1);
 /// The first pause before a port that did not answer is tried again. Each failure doubles it.
 const TRY_AGAIN_MIN: Duration = Duration::from_secs(1);
-const TRY_AGAIN_MAX: Duration = Duration::from_secs(60);
+const TRY_AGAIN_MAX: Duration = Duration::from_mins(1);
 /// The pause after a failed `accept`, to avoid spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

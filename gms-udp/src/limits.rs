@@ -136,7 +136,7 @@ impl Default for Limits {
             half_frame: Duration::from_secs(10),
             unanswered_check: Duration::from_secs(30),
             connect: Duration::from_secs(3),
-            idle: Duration::from_secs(60),
+            idle: Duration::from_mins(1),
             buffered_bytes: 64 << 20,
             answers_per_second: 4096,
             queue_frames: 1024,

@@ -24,7 +24,7 @@ const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(5);
 
 /// Idle time before a TCP keepalive probe on a watch, the connection that a peer holds to detect
 /// our crash. A probe costs two small packets.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
+const KEEPALIVE_IDLE: Duration = Duration::from_mins(1);
 
 /// Both sockets, bound to one port.
 #[derive(Debug)]

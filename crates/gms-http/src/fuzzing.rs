@@ -22,7 +22,7 @@ use crate::server::listen::{converse, http as protocol};
 use crate::testing::{app, paused};
 
 /// Long enough for any machine.
-const ANSWERED_IN: Duration = Duration::from_secs(60);
+const ANSWERED_IN: Duration = Duration::from_mins(1);
 const METHODS: [&str; 6] = ["POST", "GET", "HEAD", "PUT", "OPTIONS", "DELETE"];
 /// `{}` is a name, or whatever the input has.
 const PATHS: [&str; 31] = [

@@ -348,7 +348,7 @@ fn read_until(stream: &mut TcpStream, text: &str) -> String {
 fn whoever_holds_connections_without_asking_keeps_nobody_out_and_no_follower_gives_way() {
     // No timeout helps here.
     let limits =
-        Limits { connections: 16, strangers: 16, event_readers: 8, request_takes: Duration::from_secs(600) };
+        Limits { connections: 16, strangers: 16, event_readers: 8, request_takes: Duration::from_mins(10) };
     let running = serve_within(limits, State::Member, Writes::Anyone);
     let mut followers: Vec<_> = (0..8).map(|_| running.open("GET /v1/events", "")).collect();
     for follower in &mut followers {
@@ -379,7 +379,7 @@ fn the_event_stream_tells_proxies_not_to_buffer() {
 
 #[test]
 fn strangers_push_out_only_each_other() {
-    let limits = Limits { strangers: 1, request_takes: Duration::from_secs(600), ..Limits::default() };
+    let limits = Limits { strangers: 1, request_takes: Duration::from_mins(10), ..Limits::default() };
     let running = serve_within(limits, State::Member, Writes::Bearer("secret".into()));
     let mut client = running.open("POST /v1/drain", &format!("{JSON}authorization: Bearer secret\r\n"));
     read_until(&mut client, "}");

@@ -9,7 +9,7 @@ use gms_core::transport::{DropReason, Dropped};
 use gms_core::{Timestamp, clock};
 
 /// Minimum time between log lines, so that a hostile peer can't flood the log.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// The number of drops that justifies a log line. A few are normal: after a restart, each peer
 /// sends a datagram or two that this member can't decrypt.
 const LOG_THRESHOLD: u64 = 1000;

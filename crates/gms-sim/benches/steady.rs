@@ -43,7 +43,7 @@ fn crash(criterion: &mut Criterion) {
             world.run_for(Duration::from_secs(1));
             let begun = world.now();
             world.inflict(Fault::Crash { host: left });
-            let end = begun + Duration::from_secs(60);
+            let end = begun + Duration::from_mins(1);
             assert!(world.run_until(end, |world| world.is_in_one_view(left)), "all survivors notice");
             world.now().since(begun)
         };

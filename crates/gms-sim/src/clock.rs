@@ -154,7 +154,7 @@ mod tests {
         let now = Timestamp::from_millis(5_000);
         let before = clock.wall(now);
         clock.jump_wall(86_400_000);
-        assert_eq!(clock.wall(now).duration_since(before).unwrap(), Duration::from_secs(86_400));
+        assert_eq!(clock.wall(now).duration_since(before).unwrap(), Duration::from_hours(24));
         assert_eq!(clock.local(now), now);
     }
 }

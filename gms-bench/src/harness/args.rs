@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Failure;
 
 /// The longest duration that a flag accepts.
-const SPAN_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const SPAN_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// Parses `5s`, `250ms`, `1m 30s`, up to a week.
 pub fn duration(text: &str) -> Result<Duration, String> {

@@ -22,7 +22,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// How long the first member may take to start.
 const START_MAX: Duration = Duration::from_secs(30);
 /// How long all members may take to see each other.
-const WHOLE_MAX: Duration = Duration::from_secs(120);
+const WHOLE_MAX: Duration = Duration::from_mins(2);
 
 /// A member's place and its news. `None` means that it has closed its output.
 type Report = (usize, Option<News>);

@@ -17,7 +17,7 @@ use crate::harness::{
 };
 
 /// How long to wait for a removal.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 /// The member timeout, in default heartbeat intervals.
 const INTERVALS: u32 = 5;
 /// How long a new cluster rests, so that its members' last messages are regular heartbeats.

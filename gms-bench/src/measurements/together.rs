@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use crate::harness::{CLUSTER, Factory, Failure, now};
 
 /// How long to wait for a view.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 /// How often to poll the members' views.
 const TICK: Duration = Duration::from_micros(200);
 

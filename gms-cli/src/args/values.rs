@@ -109,8 +109,8 @@ pub(crate) fn size(text: &str) -> Result<usize, String> {
 }
 
 /// How long certificates may be valid.
-const VALID_MIN: Duration = Duration::from_secs(60);
-const VALID_MAX: Duration = Duration::from_secs(36_500 * 24 * 60 * 60);
+const VALID_MIN: Duration = Duration::from_mins(1);
+const VALID_MAX: Duration = Duration::from_hours(36_500 * 24);
 
 /// Parses how long a certificate is valid.
 pub(crate) fn validity(text: &str) -> Result<Duration, String> {

@@ -33,7 +33,7 @@ pub(crate) fn tag(args: &TagArgs) -> Result<Code, Failure> {
 }
 
 /// A member that leaves lets its scheduled runs finish, however long they take.
-const LEAVE_TAKES_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+const LEAVE_TAKES_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// `gms leave`: makes a member leave and end.
 pub(crate) fn leave(args: &LeaveArgs) -> Result<Code, Failure> {

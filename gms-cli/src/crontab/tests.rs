@@ -112,7 +112,7 @@ fn a_comment_belongs_to_the_next_job_only() {
     );
     assert_eq!(entries.iter().map(|entry| entry.is_named).collect::<Vec<_>>(), [true, false, false]);
     let options = &entries[0].options;
-    assert_eq!((options.run_timeout, options.no_retry), (Some(Duration::from_secs(3900)), Some(true)));
+    assert_eq!((options.run_timeout, options.no_retry), (Some(Duration::from_mins(65)), Some(true)));
     assert_eq!(entries[1].options, JobOptions::default());
 }
 

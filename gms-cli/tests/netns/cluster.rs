@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::Guard;
 
 /// Longest wait for something that must happen. Far more than the protocol takes, since machines are busy.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// One event of one member.
 pub(crate) struct Reported {

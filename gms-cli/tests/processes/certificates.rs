@@ -124,13 +124,13 @@ impl Folder {
 }
 
 fn day() -> Validity {
-    Validity::for_next(Duration::from_secs(86_400))
+    Validity::for_next(Duration::from_hours(24))
 }
 
 #[test]
 fn the_flag_that_named_the_wrong_file_is_named() {
     let folder = Folder::new();
-    folder.fill(Validity::ended(Duration::from_secs(60), Duration::from_secs(3600)), day());
+    folder.fill(Validity::ended(Duration::from_mins(1), Duration::from_hours(1)), day());
     let flags = folder.flags();
     let run = [&["run", "--bind", "127.0.0.1:0", "--http", "off"][..], &flags].concat();
     let ca = folder.dir.file("ca.pem");
@@ -152,7 +152,7 @@ fn the_end_of_a_certificate_is_told_ahead_and_when_it_is_there() {
     assert_has(&ahead, &["WARN", "CN=m", "m.pem expires at"]);
     let over = member.wait_log("m.pem expired at");
     assert!(over.contains("replace the files, and the member reads them again"), "{over}");
-    folder.fill(Validity::for_next(Duration::from_secs(60)), day());
+    folder.fill(Validity::for_next(Duration::from_mins(1)), day());
     member.signal(Signal::HUP);
     member.wait_log("of another CA than before");
     member.wait_log("after that members that run go on to trust it");
@@ -176,7 +176,7 @@ fn expired_certificates_show_until_each_is_renewed() {
     expect(at, "status -v", 0, "1 may fail");
     assert!(first.http_text("GET /metrics").contains("\ngms_certificate_expiry_timestamp_seconds 1"));
     // Certificates begin an hour ago, so this is less than a tenth.
-    issue(1, Validity::for_next(Duration::from_secs(300)));
+    issue(1, Validity::for_next(Duration::from_mins(5)));
     follow(at, "certificate_expiring", "renew its files", || issue(1, day()));
 
     (0..3).for_each(|n| issue(n, Validity::for_next(Duration::from_secs(15))));
@@ -295,7 +295,7 @@ fn status_names_each_missed_step_of_a_ca_change() {
 
 #[test]
 fn signing_checks_the_dates_of_the_ca() {
-    let (dir, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3600));
+    let (dir, hour) = (tempfile::tempdir().unwrap(), Duration::from_hours(1));
     let out = dir.path().display().to_string();
     let sign = |name: &str, listed: &str, ca: &certs::Pem, time: &str| {
         dir.write("ca.pem", listed);

@@ -10,7 +10,7 @@ use crate::advice::follow;
 use crate::jobs::expect;
 use crate::support::*;
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 const HTTPS: &str = "--http-cert m.pem --http-key m.key --socket s";
 const QUIC: &str = "--transport quic --tls-ca ca.pem --tls-cert m{n}.pem --tls-key m{n}.key";
 
@@ -25,7 +25,7 @@ fn an_https_certificate_is_announced_at_every_member() {
     let mut view = dir.command(&format!("view --http-ca ca.pem --at https://{}", secure.http));
     complains(&mut view, 1, &["expired at 2", "renew the member's --http-cert"]);
     // It began an hour ago, so less than a tenth is left.
-    let soon = Validity::for_next(Duration::from_secs(300));
+    let soon = Validity::for_next(Duration::from_mins(5));
     follow(&plain.http, "certificate_expired", "renew m.pem", || issue(dir, "m", &ca, soon, ""));
     expect(&plain.http, "status", 1, "HTTPS certificate \"CN=m\" of m0 expires at");
     follow(&plain.http, "certificate_expiring", "renew m.pem", || issue(dir, "m", &ca, year(), ""));

@@ -42,7 +42,7 @@ use crate::transport::Transport;
 /// How long to wait for the transport to close after the event loop has panicked.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest lag of trusted DNS. Each start of a cluster waits that long.
-const DNS_LAG_MAX: Duration = Duration::from_secs(3600);
+const DNS_LAG_MAX: Duration = Duration::from_hours(1);
 /// A placeholder for the member's address until the transport is known.
 const NOWHERE: Endpoint = Endpoint::single(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1));
 

@@ -26,7 +26,7 @@ use crate::time::Timestamp;
 /// How many warnings of one peer get lines, before it counts as flapping.
 const FLAPS_LOGGED: u32 = 3;
 /// The period of the summary. A peer stops flapping after this long without a new warning.
-const FLAP_PERIOD: Duration = Duration::from_secs(300);
+const FLAP_PERIOD: Duration = Duration::from_mins(5);
 /// How many reports may follow each other closely.
 const BURST: u32 = 10;
 /// The time between further reports.

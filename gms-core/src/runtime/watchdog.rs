@@ -57,7 +57,7 @@ mod tests {
     use crate::runtime::watchdog_state::Watchdogs;
     use crate::time::Timestamp;
 
-    const TIMEOUT: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_mins(1);
 
     fn watched() -> (Watchdog, Watchdogs, UnboundedReceiver<Request>) {
         let (requests, mut receiver) = unbounded_channel();

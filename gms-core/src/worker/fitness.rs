@@ -24,7 +24,7 @@ use crate::time::Timestamp;
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After this long without a failure, the program no longer counts as failing.
-const CALM: Duration = Duration::from_secs(60);
+const CALM: Duration = Duration::from_mins(1);
 /// This many failures or lapsed turns in a row make a program count as failing.
 const FAILURES_MAX: u32 = 3;
 /// For how many member timeouts a lapsed turn is reported.

@@ -35,7 +35,7 @@ const OVERDUE_TIMEOUTS: u32 = 3;
 /// The driver prepares a run this long before it is due.
 const STANDBY_MS: u64 = 3_000;
 /// How often to plan again during a long wait, because the rules of a time zone may change.
-const PLAN_AGAIN: Duration = Duration::from_secs(60);
+const PLAN_AGAIN: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct Scheduler {

@@ -195,7 +195,7 @@ async fn renewed_files_reach_the_peers_unasked() {
 #[gms_lab::test]
 async fn a_ca_is_trusted_once_it_is_valid() {
     let (dir, ca) = (tempfile::tempdir().unwrap(), authority());
-    let soon = certs::Validity::begins_in(Duration::from_secs(3), Duration::from_secs(86_400));
+    let soon = certs::Validity::begins_in(Duration::from_secs(3), Duration::from_hours(24));
     let next = certs::authority("next CA", soon).unwrap();
     let both = certs::Pem { cert: format!("{}{}", ca.cert, next.cert), key: String::new() };
     let issue = |dir, by| write(dir, &certs::member(by, CLUSTER, "m", valid()).unwrap(), &both);

@@ -9,7 +9,7 @@ use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 
 use crate::support::*;
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// What is wrong with these files.
 async fn wrong(files: &TlsFiles) -> (TlsPart, PathBuf, TlsFault) {

@@ -34,7 +34,7 @@ pub async fn open_patient() -> QuicTransport {
 }
 
 pub async fn open_patient_at(at: &str) -> QuicTransport {
-    const LONG_ENOUGH: Duration = Duration::from_secs(100 * 24 * 3600);
+    const LONG_ENOUGH: Duration = Duration::from_hours(100 * 24);
     let mut limits = Limits::default();
     limits.dial_wait = LONG_ENOUGH;
     let builder = QuicTransport::builder(CLUSTER)
@@ -51,7 +51,7 @@ pub async fn works(transport: &impl Transport) {
 
 /// Valid for a day.
 pub fn valid() -> Validity {
-    Validity::for_next(Duration::from_secs(86_400))
+    Validity::for_next(Duration::from_hours(24))
 }
 
 /// A CA.

@@ -19,7 +19,7 @@ use super::story::{tell, time, verdict};
 use super::{Archive, Memory};
 
 /// How long before its end a member's troubles are part of the story.
-const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_secs(60);
+const TROUBLES_BEFORE: SignedDuration = SignedDuration::from_mins(1);
 /// How long before and after a story the troubles of the member asked are part of it.
 const OWN_TROUBLES_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 

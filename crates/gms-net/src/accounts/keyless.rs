@@ -19,7 +19,7 @@ const ADMISSION_LASTS: Duration = Duration::from_secs(5);
 /// Beyond this number, the addresses whose admission has run out are forgotten.
 const ADMITTED_MAX: usize = 2048;
 /// A refused peer keeps trying.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Why a transport without credentials does not open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -52,7 +52,7 @@ pub struct Link {
 }
 
 /// The largest allowed delay or tail. No run is longer, and sums of such delays can't overflow.
-const DELAY_MAX: Duration = Duration::from_secs(1_000 * 3_600);
+const DELAY_MAX: Duration = Duration::from_hours(1_000);
 /// The size of the IPv4 and UDP headers together.
 pub(crate) const HEADS_BYTES: usize = 28;
 

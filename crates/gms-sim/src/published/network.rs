@@ -30,7 +30,7 @@ pub fn bootstrap(members: usize, seed: u64) -> Published {
 /// R3: one member in a hundred hears nothing for 20 s, everything for 20 s, and so on for five
 /// minutes.
 pub fn flip_flop(members: usize, seed: u64) -> Published {
-    let (period, span) = (Duration::from_secs(20), Duration::from_secs(300));
+    let (period, span) = (Duration::from_secs(20), Duration::from_mins(5));
     let fault = |host| at(10, Fault::FlipFlop { host, period, span, outward: false });
     // A member must serve between its eight outages. Only in a large view does it stay out, for at least
     // 6 T, 12 T and 24 T after its first return, which leaves time for at most three more removals.

@@ -25,7 +25,7 @@ pub(super) fn scenario(members: usize, seed: u64, seconds: u64, faults: Vec<Step
 /// A scenario for faults that begin at 10 s and last five minutes. The cluster then has ten minutes
 /// to recover.
 pub(super) fn long_trouble(members: usize, seed: u64, faults: Vec<Step>) -> Scenario {
-    Scenario { heal_for: Duration::from_secs(600), ..scenario(members, seed, 310, faults) }
+    Scenario { heal_for: Duration::from_mins(10), ..scenario(members, seed, 310, faults) }
 }
 
 /// `count` of `members` hosts, evenly spread, none of them the first.

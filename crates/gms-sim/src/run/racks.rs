@@ -101,7 +101,7 @@ impl Work {
     }
 
     fn service(trial: &mut Trial<'_, '_>, rack: &[Host]) -> Self {
-        let lasts = Duration::from_secs(86_400);
+        let lasts = Duration::from_hours(24);
         let line = JobLine { preempt_after: Some(trial.timeouts(1.0)), lasts, ..JobLine::default() };
         for (priority, &host) in (0..).zip(rack) {
             trial.inflict(Fault::Job(JobLine { host, priority, ..line }));

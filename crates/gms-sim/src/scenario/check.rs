@@ -17,7 +17,7 @@ use crate::network::{HOSTS_MAX, Host};
 use super::{Fault, JobLine, Scenario, ScenarioError, Step, Via};
 
 /// The longest allowed duration, such as that of the fault phase or the healing phase.
-const SPAN_MAX: Duration = Duration::from_secs(1_000 * 3_600);
+const SPAN_MAX: Duration = Duration::from_hours(1_000);
 
 /// The advice for a fault after the end of the run.
 const EARLIER: &str = "let it happen earlier or lengthen it (`for`, --for)";

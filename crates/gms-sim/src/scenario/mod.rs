@@ -133,7 +133,7 @@ impl Default for Scenario {
             crash_detection: None,
             transport: Transport::Udp,
             start: Start::Formed,
-            run_for: Duration::from_secs(60),
+            run_for: Duration::from_mins(1),
             heal_for: Duration::ZERO,
             rejoin: true,
             roles: 0,

@@ -24,7 +24,7 @@ use crate::truth::Truth;
 use super::{EVENTS_PER_LOOK, GENESIS, Item, Observer, World};
 
 /// The longest time that the members may take to form their first cluster.
-const FORMING_MAX: Duration = Duration::from_secs(600);
+const FORMING_MAX: Duration = Duration::from_mins(10);
 
 impl World {
     /// Creates a world at time 0, with the scenario's faults scheduled. The members have formed a

@@ -61,7 +61,7 @@ impl Nodes {
 
     #[track_caller]
     fn wait(&mut self, holds: impl Fn(&Self) -> bool) {
-        let end = self.now + Duration::from_secs(60);
+        let end = self.now + Duration::from_mins(1);
         while !holds(self) {
             assert!(self.now < end, "{:?}", self.all.iter().map(Node::state).collect::<Vec<_>>());
             self.now = self.now + TICK;

@@ -30,7 +30,7 @@ const KEY: &str = "gms-key-1:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const CA_SEED: &[u8; 32] = b"only for the benchmarks of GMS..";
 /// What precedes such a key in PKCS #8 (RFC 8410, section 7).
 const PKCS8_HEAD: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
-const VALID_FOR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const VALID_FOR: Duration = Duration::from_hours(365 * 24);
 
 /// The keys of a member over UDP.
 pub(super) fn keys() -> KeyRing {

@@ -20,7 +20,7 @@ use crate::render::json;
 
 const PERIOD: Duration = Duration::from_millis(500);
 /// How long to retry failed polls, since the member may be restarting.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// How many polls may find a run's output unavailable before the user gets a warning.
 const POLLS_BEFORE_WARNING: u32 = 10;
 /// How many finished runs to remember, so that none is printed twice. All hosts together keep fewer.

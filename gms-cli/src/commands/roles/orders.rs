@@ -18,7 +18,7 @@ use crate::{output, remote};
 /// How often `--wait` asks.
 const PERIOD: Duration = Duration::from_millis(100);
 /// How long `--wait` keeps asking a member that is restarting or cut off.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// How long an owner gets to start a run, even if the job was overdue before.
 const START_PATIENCE: Duration = Duration::from_secs(5);
 /// The exit code if the run has no known result: `EX_TEMPFAIL`, which `gms lock` also uses.

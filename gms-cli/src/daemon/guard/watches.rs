@@ -153,7 +153,7 @@ mod tests {
         drop(watches);
         assert!(!both.iter().any(|watcher| ends_within(watcher, Duration::from_millis(10))));
         drop(guardian);
-        assert!(both.iter().all(|watcher| ends_within(watcher, Duration::from_secs(60))));
+        assert!(both.iter().all(|watcher| ends_within(watcher, Duration::from_mins(1))));
     }
 
     #[test]

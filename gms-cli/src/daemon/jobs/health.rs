@@ -27,7 +27,7 @@ use crate::shell::bash;
 /// The least time until a failing check is logged again, if it ends in another way.
 const NEW_ENDING_AFTER: Duration = Duration::from_secs(5);
 /// The same if only its output differs. Many checks print a time, and so never say the same twice.
-const NEW_OUTPUT_AFTER: Duration = Duration::from_secs(60);
+const NEW_OUTPUT_AFTER: Duration = Duration::from_mins(1);
 
 /// The shell script that runs a check.
 ///

@@ -20,7 +20,7 @@ use crate::daemon::hook::{Hook, Leftovers};
 use crate::schedule::timestamp;
 
 const SENDERS_MAX: usize = 4;
-const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+const SEND_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Clone)]
 pub(super) struct Mailer(mpsc::Sender<Mail>);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 
-const PERIOD: Duration = Duration::from_secs(3600);
+const PERIOD: Duration = Duration::from_hours(1);
 /// Lines count too, because the journal adds a few hundred bytes to each.
 const PER_PERIOD: Amount = Amount { lines: 10_000, bytes: 2 << 20 };
 /// A run that follows a flood can still say why it failed.

@@ -62,7 +62,7 @@ use transport::Opened;
 /// How long queued lines may take to be written at the end.
 const FLUSH: Duration = Duration::from_millis(500);
 /// How long scheduled runs may hold up a member that a signal has told to leave.
-const RUNS_MAX: Duration = Duration::from_secs(15 * 60);
+const RUNS_MAX: Duration = Duration::from_mins(15);
 
 pub(crate) fn command(args: RunArgs) -> Result<Code, Failure> {
     // More than `gms lead` takes, whose program inherits the limit.

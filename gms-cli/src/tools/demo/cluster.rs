@@ -19,7 +19,7 @@ use crate::exit::Failure;
 /// How often traces are read while waiting.
 const TICK: Duration = Duration::from_millis(20);
 /// How long processes may take to start.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// How often a start is tried, since a free port may be taken by somebody else before its member binds it.
 const START_TRIES: usize = 3;
 

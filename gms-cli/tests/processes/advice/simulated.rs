@@ -15,7 +15,7 @@ const T: Duration = Duration::from_secs(1);
 /// How soon advice must work, in member timeouts.
 const MENDS_IN: u32 = 30;
 /// So rare that no later run can clear a problem in place of the advice.
-const RARELY: Duration = Duration::from_secs(60);
+const RARELY: Duration = Duration::from_mins(1);
 
 /// Three seeds and one more member.
 struct Simulation {

@@ -134,7 +134,7 @@ fn a_pause_moves_the_last_contact_until_now() {
     contacts.handle_pause(at(1_000), Duration::from_millis(300));
     assert_eq!(contacts.at(1).last_contact(), at(400));
     assert_eq!(contacts.at(1).real_last_contact(), Some(at(100)));
-    contacts.handle_pause(at(1_000), Duration::from_secs(60));
+    contacts.handle_pause(at(1_000), Duration::from_mins(1));
     assert_eq!(contacts.at(1).last_contact(), at(1_000));
 }
 

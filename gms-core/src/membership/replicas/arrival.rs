@@ -31,7 +31,7 @@ use super::reunion::{FOREIGN_MAX, obstacle};
 /// How many T a member waits in an older cluster for its former members.
 const HOLD: u32 = 6;
 /// How long a reunion is reported, and a lost member's address is asked.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 /// How many such addresses, and how many reported clusters, a replica remembers.
 const REMEMBERED_MAX: usize = 32;
 /// How many earlier clusters' lists it keeps. One side of a partition may found several in a row.

@@ -45,7 +45,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SMALL_VIEW: usize = 32;
 /// In a larger cluster, a member resolves a missing seed's name only for this long after it got its
 /// own address. Such a newcomer is the most likely to be that seed's replacement.
-const NEW_FOR: Duration = Duration::from_secs(600);
+const NEW_FOR: Duration = Duration::from_mins(10);
 
 /// The state that the driver keeps between two checks.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use crate::testing::*;
 use crate::transport::Incoming;
 use crate::transport::memory::{MemoryNetwork, MemoryTransport};
 
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_mins(1);
 
 fn pair() -> (MemoryNetwork, Effects, MemoryTransport) {
     let network = MemoryNetwork::new();

@@ -20,7 +20,7 @@ use crate::time::Timestamp;
 
 /// A whole day, and the hour that has begun.
 const HOURS: u64 = 25;
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 /// A busy host can stall this long, so a shorter stall is no outage, whatever the timeout.
 const USUAL_STALL_MAX: Duration = Duration::from_secs(5);
 /// For this many member timeouts after an outage, its late acks inflate the smoothed round trips.

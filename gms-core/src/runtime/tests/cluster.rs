@@ -9,7 +9,7 @@ use crate::runtime::{Builder, EventStream, JoinError};
 use crate::trace::{TraceSink, TraceStep};
 
 /// Generous: what is waited for takes milliseconds on an idle machine, or a few T.
-pub(super) const LONG: Duration = Duration::from_secs(60);
+pub(super) const LONG: Duration = Duration::from_mins(1);
 const T: Duration = Duration::from_secs(1);
 
 pub(super) struct Running {

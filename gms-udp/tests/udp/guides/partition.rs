@@ -45,5 +45,5 @@ async fn billing_survives_a_partition() -> Result<(), Box<dyn Error>> {
             writes_by_others += u32::from(writer != old_owner);
         }
     };
-    Ok(timeout(Duration::from_secs(60), scenario).await?)
+    Ok(timeout(Duration::from_mins(1), scenario).await?)
 }

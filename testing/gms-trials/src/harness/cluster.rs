@@ -23,7 +23,7 @@ const LINE_PATIENCE: Duration = Duration::from_secs(30);
 /// The polling interval for results that have timestamps, such as the members' events.
 pub(crate) const SELDOM: Duration = Duration::from_millis(100);
 /// How long [`Cluster::wait_for`] waits.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 /// How one member starts. Files are relative to the cluster's folder.
 #[derive(Debug, Default)]

@@ -32,7 +32,7 @@ use crate::harness::{
 };
 
 /// A part that takes longer is stuck. The slowest needs less than half as long.
-const PATIENCE: Duration = Duration::from_secs(20 * 60);
+const PATIENCE: Duration = Duration::from_mins(20);
 /// How long a part may take to clean up after SIGTERM.
 const GRACE: Duration = Duration::from_secs(30);
 /// A folder whose files stay in memory.

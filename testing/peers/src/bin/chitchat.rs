@@ -19,7 +19,7 @@ async fn main() -> anyhow::Result<()> {
         listen_addr: me,
         seed_nodes: seeds.iter().map(ToString::to_string).collect(),
         failure_detector_config: FailureDetectorConfig::default(),
-        marked_for_deletion_grace_period: Duration::from_secs(15 * 60),
+        marked_for_deletion_grace_period: Duration::from_mins(15),
         catchup_callback: None,
         extra_liveness_predicate: None,
         protocol_version: ProtocolVersion::V1,

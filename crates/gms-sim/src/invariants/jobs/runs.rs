@@ -75,7 +75,7 @@ fn fault_of_start(case: Case<'_>, at: Timestamp, run: Run, line: &JobLine) -> Op
 
 /// When the retry of a failed attempt is due, with exponential backoff.
 fn retry_due(failed: &Attempt, line: &JobLine) -> Timestamp {
-    let longest = line.retry_delay.max(Duration::from_secs(3_600));
+    let longest = line.retry_delay.max(Duration::from_hours(1));
     failed.ended + line.retry_delay.saturating_mul(2_u32.saturating_pow(failed.run.failures)).min(longest)
 }
 

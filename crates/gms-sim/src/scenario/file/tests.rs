@@ -14,7 +14,7 @@ fn what_a_file_does_not_name_has_its_default() {
     let text = "members = 3\nfor = \"10m\"\nheartbeat_recipients = \"all\"\n[network]\nloss = \"2%\"\n";
     let scenario = Scenario::from_toml(text).unwrap();
     assert_eq!(scenario.members, 3);
-    assert_eq!(scenario.run_for, Duration::from_secs(600));
+    assert_eq!(scenario.run_for, Duration::from_mins(10));
     assert_eq!(scenario.network, Link { loss: 0.02, ..Link::default() });
 }
 
@@ -122,7 +122,7 @@ fn every_scenario_that_is_written_reads_back_the_same() {
         crash_detection: Some(gms_core::config::CrashDetection::Fast),
         transport: Transport::Quic,
         start: Start::Together,
-        heal_for: Duration::from_secs(60),
+        heal_for: Duration::from_mins(1),
         rejoin: false,
         roles: 2,
         shards: 7,

@@ -60,7 +60,7 @@ impl Manner {
 const BETWEEN_FAULTS: Duration = Duration::from_secs(3);
 
 /// How long to wait for a removal. This exceeds the slowest one seen in any system.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 /// The longest that injecting a fault may take. Beyond this, the run fails: the moment at which
 /// each victim was hit is too uncertain to measure from.

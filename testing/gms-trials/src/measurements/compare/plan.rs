@@ -34,7 +34,7 @@ const MEMBERS_PER_RUN: usize = 20;
 const SETTLE: Duration = Duration::from_secs(10);
 /// chitchat first assumes 5 s between heartbeats, and only gradually learns the true interval. A new
 /// cluster takes twice as long to notice a death as one of this age.
-const SETTLE_CHITCHAT: Duration = Duration::from_secs(120);
+const SETTLE_CHITCHAT: Duration = Duration::from_mins(2);
 
 /// GMS detects a kill without any timer, so it needs only its connections. These runs can't share
 /// the machine, so a long rest would add up. But a first start must keep its voters through the grace period.

@@ -28,7 +28,7 @@ const SCRIPT: &str = r#"echo "$(date +%s%N) $(tr -d "\n")" >>reactions"#;
 /// The least rest before a fault.
 const REST: Duration = Duration::from_secs(2);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// `gms-bench reaction`
 #[derive(Debug, clap::Args)]

@@ -37,7 +37,7 @@ const SERF_RETRY: Duration = Duration::from_secs(30);
 /// How long a zone is cut off. That is just enough for a removal.
 const OUTAGE: Duration = Duration::from_secs(8);
 /// Long enough for several retries of serf.
-const PATIENCE: Duration = Duration::from_secs(180);
+const PATIENCE: Duration = Duration::from_mins(3);
 
 const MEMBERS_ONLY: &str = "members only";
 /// The name in `recovery.json` of a cluster with fixed voters.

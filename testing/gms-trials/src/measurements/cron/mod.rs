@@ -24,7 +24,7 @@ use crate::harness::{
 };
 
 /// The timeout of each step. It is long because the next scheduled time may be a minute away.
-const PATIENCE: Duration = Duration::from_secs(180);
+const PATIENCE: Duration = Duration::from_mins(3);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The schedule of an idle job: only on 29 February.
 const NEVER: &str = "0 0 29 2 *";

@@ -29,7 +29,7 @@ const GROWTH_MAX: u64 = 32 << 20;
 /// How often members are polled.
 const TICK: Duration = Duration::from_millis(50);
 /// The timeout for a request, and for the cluster to become calm.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 pub(crate) const EXAMPLES: &str = "Examples:
   gms-bench flood

@@ -24,7 +24,7 @@ use crate::harness::rivals::{HOSTS, Recipe, hosts};
 use crate::harness::{Cluster, Failure, Interrupt, Process, Running, Service, nanos, now, tell};
 
 /// The timeout of each step.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 /// How long the children may take to write their first lines. After that, the round is retried.
 const WARM_UP: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_millis(10);

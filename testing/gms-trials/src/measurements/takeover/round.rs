@@ -16,7 +16,7 @@ pub(super) const SIZE: usize = 3;
 /// The polling interval.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 /// The timeout of each step.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Runs one round. Returns the takeover time in milliseconds, or `None` if the job rightly stayed.
 ///

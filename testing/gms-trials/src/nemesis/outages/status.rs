@@ -41,7 +41,7 @@ const NOTICING: f64 = 6.0;
 /// healthy.
 const HEALING: u32 = 30;
 /// Extra time for status, which keeps reporting a repeatedly failed program for this long.
-const FAILURE_MEMORY: Duration = Duration::from_secs(60);
+const FAILURE_MEMORY: Duration = Duration::from_mins(1);
 
 /// A fault that lasts for the round.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::EnumIter, strum::IntoStaticStr)]
