@@ -249,8 +249,8 @@ impl Reader<'_> {
         self.found.doubts.extend(variables::doubt(name, value).map(|doubt| Remark::new(line, &doubt)));
         // The fixed overhead also limits the number of tiny variables.
         let bytes_of = |value: &str| name.len() + value.len() + 32;
-        let bytes =
-            self.variable_bytes + bytes_of(value) - self.variables.get(name).map_or(0, |old| bytes_of(old));
+        let bytes = self.variable_bytes + bytes_of(value)
+            - self.variables.get(name).map_or_default(|old| bytes_of(old));
         if bytes > VARIABLES_BYTES_MAX {
             return Err(format!(
                 "the variables are larger than {}: let the jobs read a file",

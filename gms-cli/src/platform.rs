@@ -81,7 +81,7 @@ mod system {
         })?;
         let stat = String::from_utf8_lossy(&stat);
         // `arg_start` and `arg_end` are the fields 48 and 49 of proc_pid_stat(5). Field 3 follows the name.
-        let fields = stat.rsplit_once(") ").map_or("", |(_, fields)| fields);
+        let fields = stat.rsplit_once(") ").map_or_default(|(_, fields)| fields);
         let address = |field: usize| fields.split(' ').nth(field - 3)?.parse::<usize>().ok();
         let area = address(48).zip(address(49)).filter(|(start, end)| start < end);
         let (start, end) = area.ok_or(io::ErrorKind::Unsupported)?;

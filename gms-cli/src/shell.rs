@@ -63,7 +63,7 @@ pub(crate) fn is_in_value(command: &str, offset: usize) -> bool {
     let masked = masked(command);
     // `masked` ends before a comment.
     let Some((before, after)) = masked.split_at_checked(offset) else { return false };
-    let start = before.rfind(SEPARATORS).map_or(0, |at| at + 1);
+    let start = before.rfind(SEPARATORS).map_or_default(|at| at + 1);
     let end = offset + after.find(SEPARATORS).unwrap_or(after.len());
     if before[start..].contains('=') {
         return true;

@@ -162,7 +162,7 @@ impl TimingOverrides {
     ///
     /// As [`Timing::validate`].
     pub fn resolve(&self) -> Result<Timing, ConfigError> {
-        let derived = self.member_timeout.map_or_else(Timing::default, Timing::from_member_timeout);
+        let derived = self.member_timeout.map_or_default(Timing::from_member_timeout);
         let timing = Timing {
             heartbeat_interval: self.heartbeat_interval.unwrap_or(derived.heartbeat_interval),
             refused_grace: self.refused_grace.unwrap_or(derived.refused_grace),

@@ -82,7 +82,7 @@ mod system {
             .map_err(|error| format!("timer_create failed ({error}): check `ulimit -i` and the sandbox"))?;
         let mut set = move |deadline: Option<Timestamp>| {
             // Zero clears the timer.
-            let since_boot = deadline.map_or(Duration::ZERO, |at| at.since(Timestamp::ZERO));
+            let since_boot = deadline.map_or_default(|at| at.since(Timestamp::ZERO));
             timer.set(Expiration::OneShot(since_boot.into()), TimerSetTimeFlags::TFD_TIMER_ABSTIME)
         };
         set(None).map_err(|error| format!("timer_settime failed ({error}): check the sandbox"))?;

@@ -312,7 +312,7 @@ impl InheritedSnapshot {
         let inherited = self.snapshot.as_ref();
         // Until this member gets a lease, the previous cluster's leases may still be running.
         let still_binding = if self.has_acted { None } else { inherited };
-        let older_grace = still_binding.map_or(Duration::ZERO, |snapshot| snapshot.rest);
+        let older_grace = still_binding.map_or_default(|snapshot| snapshot.rest);
         let mut own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
         // The next cluster may start below a lift that few voters have stored. Its schedules must outrank these.
         //= docs/protocol.md#rp-24

@@ -95,10 +95,7 @@ impl Link {
     }
 
     pub(crate) fn chain(&self) -> Vec<CertificateDer<'static>> {
-        self.connection
-            .peer_identity()
-            .and_then(|it| it.downcast().ok())
-            .map_or_else(Vec::new, |chain| *chain)
+        self.connection.peer_identity().and_then(|it| it.downcast().ok()).map_or_default(|chain| *chain)
     }
 
     /// Whether the peer has renewed its certificate between the two handshakes.

@@ -265,7 +265,7 @@ impl Peers {
         let backs_off = |peer: &Peer| usize::from(matches!(peer, Peer::Backoff { .. }));
         self.in_backoff += backs_off(&peer);
         let old = self.by_addr.insert(to, peer);
-        self.in_backoff -= old.as_ref().map_or(0, backs_off);
+        self.in_backoff -= old.as_ref().map_or_default(backs_off);
         old
     }
 

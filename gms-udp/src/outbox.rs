@@ -155,8 +155,8 @@ impl Outbox {
                 return Ok(Written::BudgetSpent);
             }
             let lead = self.lead.as_slice();
-            let head = front.map_or(&[][..], |front| &front.head[self.begun.min(HEAD_BYTES)..]);
-            let body = front.map_or(&[][..], |front| &front.bytes[self.begun.saturating_sub(HEAD_BYTES)..]);
+            let head = front.map_or_default(|front| &front.head[self.begun.min(HEAD_BYTES)..]);
+            let body = front.map_or_default(|front| &front.bytes[self.begun.saturating_sub(HEAD_BYTES)..]);
             let whole = front.map(|front| HEAD_BYTES + front.bytes.len());
             match to.write_vectored(&[IoSlice::new(lead), IoSlice::new(head), IoSlice::new(body)]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),

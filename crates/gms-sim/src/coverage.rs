@@ -85,7 +85,7 @@ impl Coverage {
 
     /// Returns how many recoveries and how many exact deadlines the days have judged.
     pub fn recoveries_and_deadlines(&self) -> (u64, u64) {
-        [RECOVERY, DEADLINES].map(|name| self.of(name).map_or(0, |tally| tally.checked)).into()
+        [RECOVERY, DEADLINES].map(|name| self.of(name).map_or_default(|tally| tally.checked)).into()
     }
 
     /// Returns the number of deaths whose removal deadline was checked, and the number of all

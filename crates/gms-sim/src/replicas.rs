@@ -32,7 +32,7 @@ impl Replicas {
     pub(crate) fn dns_delay(&self) -> Duration {
         // A lookup that has just begun must end before the next can start.
         let lookup = LOOKUP_INTERVAL + self.dns.slowest * 2;
-        self.dns.lag + lookup + self.trust_dns.map_or(Duration::ZERO, |lag| lag + lookup)
+        self.dns.lag + lookup + self.trust_dns.map_or_default(|lag| lag + lookup)
     }
 }
 

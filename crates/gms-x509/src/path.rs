@@ -103,7 +103,7 @@ impl Authorities {
         let leaf = EndEntityCert::try_from(first).ok()?;
         // The verifier tries them in order, so a renewed intermediate goes before the old one.
         let mut others = others.to_vec();
-        others.sort_by_cached_key(|it| Reverse(Summary::read(it).map_or(0, |it| it.not_after)));
+        others.sort_by_cached_key(|it| Reverse(Summary::read(it).map_or_default(|it| it.not_after)));
         let algorithms = crate::provider().signature_verification_algorithms.all;
         let (at, usage) = (UnixTime::since_unix_epoch(Duration::from_secs(at)), KeyUsage::server_auth());
         let found = leaf.verify_for_usage(algorithms, &self.anchors, &others, at, usage, None, None).ok()?;

@@ -234,7 +234,7 @@ impl Judge {
             }
         }
         // The number of the view stands in the answer twice, where the stranger may show one of a single byte.
-        let number_bytes = match node.view().map_or(0, |view| view.number()) {
+        let number_bytes = match node.view().map_or_default(|view| view.number()) {
             0..=250 => 1,
             251..=0xffff => 3,
             0x1_0000..=0xffff_ffff => 5,
@@ -261,7 +261,7 @@ impl Judge {
     pub fn look(&self, now: Timestamp, node: &Node) {
         let status = node.status(now);
         assert_eq!(status.view.as_ref(), node.view());
-        assert_eq!(status.members.len(), node.view().map_or(0, |view| view.len()));
+        assert_eq!(status.members.len(), node.view().map_or_default(|view| view.len()));
         let until = node.lease().map_or(Timestamp::ZERO, |lease| lease.until);
         let is_alone = until == Timestamp::FAR_FUTURE;
         assert!(

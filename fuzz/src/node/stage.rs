@@ -212,7 +212,7 @@ impl<'a> Stage<'a> {
 
     /// Number of the node's view, 0 without one.
     pub fn view_number(&self) -> u64 {
-        self.node().view().map_or(0, |view| view.number())
+        self.node().view().map_or_default(|view| view.number())
     }
 
     /// The timing in force.

@@ -59,7 +59,7 @@ fn sent(text: &str) -> Option<(u64, u64)> {
 
 /// The number after a label in the text of `status`.
 fn field(text: &str, label: &str) -> u64 {
-    text.lines().find_map(|line| line.strip_prefix(label)).map_or(0, first_number)
+    text.lines().find_map(|line| line.strip_prefix(label)).map_or_default(first_number)
 }
 
 /// Nanoseconds of processor time of this thread.
@@ -73,7 +73,7 @@ pub fn process_cpu() -> u64 {
 }
 
 fn spent(clock: ClockId) -> u64 {
-    Duration::try_from(clock_gettime(clock)).map_or(0, nanos)
+    Duration::try_from(clock_gettime(clock)).map_or_default(nanos)
 }
 
 #[cfg(test)]

@@ -202,8 +202,9 @@ impl Members {
             let words = lines[lines.len().saturating_sub(3)..].join("; ");
             return Err(Failure::fault(format!("waited for this: {what}; but a member ended: {words}")));
         }
-        let seen =
-            Vec::from_iter(self.histories.iter().map(|it| it.last().map_or(0, |line| line.members.len())));
+        let seen = Vec::from_iter(
+            self.histories.iter().map(|it| it.last().map_or_default(|line| line.members.len())),
+        );
         Err(self.hosts.give_up(&format!(
             "waited {longest:?} in vain for this: {what}; members see this many: {seen:?}"
         )))

@@ -45,7 +45,7 @@ pub fn delay(cluster: &Members, victim: usize, gms_interval: Option<Duration>, p
             cluster.history(place).iter().map(|line| List { at: line.at, size: line.members.len() }),
         )
     };
-    let founded_at = lists(0).first().map_or(0, |list| list.at);
+    let founded_at = lists(0).first().map_or_default(|list| list.at);
     let heartbeat = match gms_interval {
         Some(_) => estimate_heartbeat(&lists(victim), founded_at, interval),
         // Their timers run from their start.

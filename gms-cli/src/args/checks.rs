@@ -48,7 +48,7 @@ fn ends_in_background(syntax: &str) -> bool {
         return false;
     };
     // What stands before the last command may give the verdict, as in `test -e up || exit 1; logger up &`.
-    let earlier = rest.rfind([';', '\n']).map_or("", |end| &rest[..end]);
+    let earlier = rest.rfind([';', '\n']).map_or_default(|end| &rest[..end]);
     let may_end_early =
         earlier.split([' ', '\t', '\n', ';', '&', '|']).any(|word| is_among(EARLY_ENDS, word));
     // In `a && (b &)`, the first command gives it.

@@ -146,7 +146,7 @@ impl Settings {
         check_size(text)?;
         let line = |offset| line_at(text, offset);
         let keys: BTreeMap<Spanned<String>, Value> = toml::from_str(text).map_err(|error| {
-            let line = line(error.span().map_or(0, |span| span.start));
+            let line = line(error.span().map_or_default(|span| span.start));
             let hint = text.lines().nth(line - 1).and_then(lookalike).unwrap_or_default();
             (line, format!("{}{hint}", error.message()))
         })?;

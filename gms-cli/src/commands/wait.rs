@@ -73,7 +73,7 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
         if clock::now() + PERIOD >= began + timeout {
             let timeout = humantime::format_duration(timeout);
             let verdict = if has_answered { verdict(at) } else { None };
-            let verdict = verdict.map_or_else(String::new, |line| format!("\n  {line}"));
+            let verdict = verdict.map_or_default(|line| format!("\n  {line}"));
             return Err(Failure::fault(format!("not ready after {timeout}: {missing}{verdict}")));
         }
         if let Some(note) = progress.note(clock::now().since(began), has_answered, &missing) {

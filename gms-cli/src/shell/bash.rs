@@ -84,7 +84,7 @@ fn of_grammar(text: &str, syntax: &str) -> Option<&'static str> {
         return Some(">&FILE");
     }
     let appends = |command: &str| {
-        let name = command.trim_start().split_once("+=").map_or("", |(name, _)| name);
+        let name = command.trim_start().split_once("+=").map_or_default(|(name, _)| name);
         !name.is_empty() && name.chars().all(is_in_name)
     };
     syntax.split([';', '&', '|', '(', '\n']).any(appends).then_some("+=")

@@ -207,6 +207,6 @@ impl Crontabs {
 fn bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| bytes(&entry.path())).sum(),
-        Err(_) => path.metadata().map_or(0, |file| file.len()),
+        Err(_) => path.metadata().map_or_default(|file| file.len()),
     }
 }

@@ -197,7 +197,7 @@ impl ClientLease {
 //= docs/protocol.md#cl-1
 pub(super) fn time_to_give(now: Timestamp, node: &Node) -> Duration {
     planted!(TimeOutlastsLease => return node.member_timeout());
-    node.lease().map_or(Duration::ZERO, |lease| lease.until.since(now)).min(node.member_timeout())
+    node.lease().map_or_default(|lease| lease.until.since(now)).min(node.member_timeout())
 }
 
 /// Returns the member's turn in `role`. Also checks the lease, because the node may not have seen
@@ -234,6 +234,6 @@ impl TurnDeadline {
 
     /// Returns how long the client may still work.
     pub fn remaining(&self, now: Timestamp) -> Duration {
-        self.0.map_or(Duration::ZERO, |deadline| deadline.since(now))
+        self.0.map_or_default(|deadline| deadline.since(now))
     }
 }

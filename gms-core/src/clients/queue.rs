@@ -200,8 +200,11 @@ impl Queue {
     //= docs/protocol.md#cl-7
     pub(super) fn request_role(&mut self, node: &mut Node, claims: &Claims, name: &str) {
         let Some(first) = self.holders.values().chain(&self.claims).next() else { return };
-        let weight =
-            self.shards.map_or(0, |_| self.waiting(claims).count()).try_into().expect("claims are limited");
+        let weight = self
+            .shards
+            .map_or_default(|_| self.waiting(claims).count())
+            .try_into()
+            .expect("claims are limited");
         let mut request_options = RequestOptions {
             kind: claims[first].request.kind,
             is_claimed: true,

@@ -322,7 +322,7 @@ impl JoinCause {
                 Advice::new(format!("{hosts} does not resolve"), UNRESOLVED_ADVICE)
             }
             Self::ReplicaWaits(hosts) => {
-                let at = hosts.as_ref().map_or_else(String::new, |hosts| format!(" at {hosts}"));
+                let at = hosts.as_ref().map_or_default(|hosts| format!(" at {hosts}"));
                 Advice::new(
                     format!("this replica has found no working cluster{at}"),
                     "its log says what it waits for",
@@ -382,7 +382,7 @@ impl Absence {
             Self::Silence => {
                 let dns =
                     if absent.iter().any(|it| it.address().is_none()) { " and DNS is right" } else { "" };
-                let open = open_port(absent.first().map_or(0, |it| it.host_and_port().1));
+                let open = open_port(absent.first().map_or_default(|it| it.host_and_port().1));
                 Advice::new(
                     format!("no answer comes from {at}"),
                     format!("start those hosts; if they are up{dns}, {open}; gms doctor tests both"),

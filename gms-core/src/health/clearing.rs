@@ -41,7 +41,7 @@ impl Peers {
     pub(super) fn timeout(&self, id: &MemberId, timing: &Timing) -> Duration {
         let clearing = self.of(id).clearing.as_ref();
         planted!(ClearedIsForgotten => if clearing.is_some() { return Duration::MAX; });
-        let times = clearing.map_or(0, |c| c.times);
+        let times = clearing.map_or_default(|c| c.times);
         timing.member_timeout * (1 << times.saturating_sub(1).min(DOUBLINGS_MAX))
     }
 

@@ -35,8 +35,8 @@ pub(super) fn link_report(facts: &Facts, id: &MemberId) -> LinkReport {
         facts.contacts.get(id).is_some_and(|it| it.silence(now) > timeout && !it.is_heard(now, timeout));
     LinkReport {
         member: facts.subject(id),
-        loss_in: if is_dead { 1.0 } else { link.map_or(0.0, |l| l.loss_in()) },
-        loss_out: link.map_or(0.0, |l| l.loss_out()),
+        loss_in: if is_dead { 1.0 } else { link.map_or_default(|l| l.loss_in()) },
+        loss_out: link.map_or_default(|l| l.loss_out()),
         rtt: link.and_then(|l| l.rtt()),
     }
 }

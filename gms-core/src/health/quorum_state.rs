@@ -198,7 +198,7 @@ impl QuorumState {
         planted!(StoppedClockUnnoticed => return false);
         // `sent` is when we sent the acked datagram. `uncounted` is the time that our clock missed.
         let proof = contact.proof.filter(|proof| proof.sent >= self.acks_count_from);
-        let uncounted = proof.map_or(Duration::ZERO, |proof| proof.uncounted);
+        let uncounted = proof.map_or_default(|proof| proof.uncounted);
         let has_stopped = uncounted > facts.timing().request_interval();
         if has_stopped {
             self.acks_count_from = facts.now;

@@ -10,7 +10,6 @@
 //! check started, or we hear it ourselves, the verdict is [revoked](revoke).
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::evidence::{Finding, Verdict, VerifierReport};
 use crate::facts::Facts;
@@ -46,7 +45,7 @@ pub(super) fn revoke(
 ) -> Option<CheckResult> {
     let mut evidence = Arc::unwrap_or_clone(peer.verdict.take()?.evidence);
     evidence.verdict = Verdict::Alive;
-    evidence.silent_for = facts.contacts.get(&member).map_or(Duration::ZERO, |r| r.silence(facts.now));
+    evidence.silent_for = facts.contacts.get(&member).map_or_default(|r| r.silence(facts.now));
     if let Some(by) = by {
         let report = VerifierReport { by, finding: Some(Finding::Alive) };
         verifiers::note_report(&mut evidence.verifiers, report);

@@ -164,7 +164,7 @@ fn may_take_over(facts: &Facts, id: &MemberId) -> bool {
 /// Returns how long `id` was silent by `at`, or the check timeout if it sends us no heartbeats.
 fn silence(facts: &Facts, id: &MemberId, at: Timestamp) -> Duration {
     let check = facts.timing().check_timeout;
-    facts.contacts.get(id).map_or(Duration::ZERO, |r| if r.is_expected() { r.silence(at) } else { check })
+    facts.contacts.get(id).map_or_default(|r| if r.is_expected() { r.silence(at) } else { check })
 }
 
 fn requests(facts: &Facts, peers: &Peers, round: AccusationId) -> Vec<SuspectRequest> {

@@ -180,7 +180,7 @@ impl Node {
     /// For how long no view has taken this member's newest record.
     pub(crate) fn record_waited(&self) -> Duration {
         let Phase::InView(member) = &self.phase else { return Duration::ZERO };
-        member.record_requested_at().map_or(Duration::ZERO, |since| self.now.since(since))
+        member.record_requested_at().map_or_default(|since| self.now.since(since))
     }
 
     /// Returns the cluster's member timeout, or the configured one outside a view.

@@ -118,7 +118,7 @@ fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
 }
 
 fn offers<'a>(record: &'a Member, requests: &'a RequestTable, role: &str) -> impl Iterator<Item = Offer<'a>> {
-    let all = record.job_index(role).map_or(&[][..], |index| requests.of(&record.id).candidates(index));
+    let all = record.job_index(role).map_or_default(|index| requests.of(&record.id).candidates(index));
     all.iter().map(move |it| it.report.crontab.as_deref().map(|report| (host(record, role, report), report)))
 }
 
@@ -137,7 +137,7 @@ impl<'a> Reconciler<'a> {
     }
 
     fn offers(&self, role: &str) -> &[Offer<'a>] {
-        self.requested.get(role).map_or(&[], Vec::as_slice)
+        self.requested.get(role).map_or_default(Vec::as_slice)
     }
 
     fn grace_s(&self) -> u32 {

@@ -48,6 +48,6 @@ pub(super) fn next_wishes_max(view: &View, me: &MemberId) -> usize {
 fn with_share_of_room(view: &View, me: &MemberId, sharers: usize) -> usize {
     let room =
         CLUSTER_WISHES_MAX.saturating_sub(view.records_having(Having::Roles).map(|m| m.roles.len()).sum());
-    let own = view.member(me).map_or(0, |m| m.roles.len());
+    let own = view.member(me).map_or_default(|m| m.roles.len());
     (own + room.div_ceil(sharers)).clamp(WISHES_MAX, MEMBER_ROLES_MAX)
 }

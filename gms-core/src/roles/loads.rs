@@ -63,7 +63,7 @@ impl<'a> Loads<'a> {
     /// How many shards of the group of `role` a member has for each client, and how many roles in
     /// all.
     pub(super) fn of(&self, role: &str, member: MemberId) -> (usize, usize) {
-        let shards = shard_of(role).map_or(0, |(group, _)| self.fewest(group, member));
+        let shards = shard_of(role).map_or_default(|(group, _)| self.fewest(group, member));
         (shards, self.all.get(&member).copied().unwrap_or_default())
     }
 

@@ -124,7 +124,7 @@ impl Planner {
         let notice = self.notice()?;
         let slot_after = |time| slot_after(&self.progress, time).filter(|slot| *slot > time);
         let further =
-            notice.until_ms.map_or(0, |until_ms| newest_due(notice.slot_ms, until_ms, slot_after).1);
+            notice.until_ms.map_or_default(|until_ms| newest_due(notice.slot_ms, until_ms, slot_after).1);
         Some(Notice { count: notice.count.saturating_add(further), ..notice })
     }
 
@@ -265,7 +265,8 @@ impl Planner {
 
     fn entry_for(&self, action: Action) -> Entry {
         // An owner that delivers no notices confirms them all, which empties the queue.
-        let newest = self.progress.notices.iter().flatten().next_back().map_or(0, |notice| notice.number);
+        let newest =
+            self.progress.notices.iter().flatten().next_back().map_or_default(|notice| notice.number);
         let noticed = self.noticed.unwrap_or(newest).min(newest);
         let took_ms = if action.is_result() { self.took_ms } else { None };
         Entry { noticed, took_ms, ..Entry::new(self.turn, self.progress.version, action) }
@@ -319,7 +320,7 @@ impl Planner {
 
     /// When the open run may start again. This owner's clock may not have reached its slot yet.
     fn next_attempt_ms(&self) -> Option<u64> {
-        Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or(0, |retry| retry.due_ms())))
+        Some(self.open_run()?.slot_ms.max(self.progress.retry.map_or_default(|retry| retry.due_ms())))
     }
 
     /// Returns the slot for a run that an operator has requested: the time of the request, or just

@@ -166,7 +166,7 @@ impl Gms {
     /// Returns the metrics of [reunions](crate::Event::Reunited). Append them to those of [`Metrics::of`].
     pub fn reunion_metrics(&self) -> Metrics {
         let last = self.replica_report().and_then(|report| report.reunion);
-        Metrics::of_reunions(&self.inner.shared.counters, last.map_or(Duration::ZERO, |it| it.overlap))
+        Metrics::of_reunions(&self.inner.shared.counters, last.map_or_default(|it| it.overlap))
     }
 
     /// Returns the member's current state. Never blocks.

@@ -50,7 +50,7 @@ impl Lease {
 
     fn remaining_in(&self, published: &Published) -> Duration {
         let lease = if published.lease_id() == self.id { published.lease } else { None };
-        let remaining = lease.map_or(Duration::ZERO, |lease| lease.until.since(clock::now()));
+        let remaining = lease.map_or_default(|lease| lease.until.since(clock::now()));
         // A sole seed is a majority by itself, so its lease has no expiry. But if it stores its
         // seed list and has peers, an operator can make them seeds at any time. Replicas do
         // that by themselves. The lease would then depend on their acks, so promise at most
@@ -67,7 +67,7 @@ impl Lease {
     pub async fn ended(&self) {
         // Recheck periodically: an unlimited lease gets an expiry when seeds are added.
         let recheck_interval =
-            self.shared.published().view.as_ref().map_or(Duration::ZERO, |view| view.timing().member_timeout);
+            self.shared.published().view.as_ref().map_or_default(|view| view.timing().member_timeout);
         while self.is_valid() {
             tokio::select! {
                 () = self.shared.wait_for(|published| self.remaining_in(published).is_zero().then_some(())) => {}

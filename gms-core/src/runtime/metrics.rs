@@ -143,7 +143,7 @@ impl List {
         let coordinates =
             !status.is_stale() && view.is_some_and(|view| view.coordinator().id == status.me.id);
         let owned = if status.lease.is_some() {
-            view.map_or(0, |view| view.roles_of(status.me.id).count())
+            view.map_or_default(|view| view.roles_of(status.me.id).count())
         } else {
             0
         };
@@ -157,7 +157,7 @@ impl List {
         self.one(
             "gms_view",
             "Number of the view that is installed.",
-            view.map_or(0.0, |v| number(v.number())),
+            view.map_or_default(|v| number(v.number())),
         );
         self.one("gms_members", "Members in the view.", count(status.members.len()));
         self.one(

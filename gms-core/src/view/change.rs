@@ -150,7 +150,7 @@ impl Change {
                 hasher.update(text.as_bytes());
             }
         };
-        let seeds = self.seeds.as_ref().map_or(&[][..], SeedList::names);
+        let seeds = self.seeds.as_ref().map_or_default(SeedList::names);
         texts(&mut seeds.iter().map(SeedName::as_str));
         texts(&mut self.roles.iter().map(|role| role.role.as_str()));
         for role in &self.roles {

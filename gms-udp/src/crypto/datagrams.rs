@@ -301,7 +301,7 @@ impl DatagramCrypto {
                 self.change_salt();
                 return self.challenge(now, from, (fingerprint, theirs, count));
             }
-            let mut window = highest.map_or_else(Window::default, Window::above);
+            let mut window = highest.map_or_default(Window::above);
             let is_new = window.take(count);
             self.add_sender(sender, Sender { opener, window });
             if !is_new {

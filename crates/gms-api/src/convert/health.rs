@@ -305,7 +305,7 @@ impl LocalState {
 
 /// The problems that a member finds without its history, and without asking another.
 pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Health {
-    let view = view(status.view.as_deref().map_or("", |view| view.cluster_name()), status, warnings);
+    let view = view(status.view.as_deref().map_or_default(|view| view.cluster_name()), status, warnings);
     let roles = owners_by(status, &Failover::of(status, warnings), now_ms);
     Health::undiagnosed(&view, &seeds(status), &roles, &History::default(), now_ms)
 }

@@ -112,7 +112,7 @@ fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms
             Owner::Blocked => RoleState::Blocked,
         },
         moves_to: to.map(|to| to.name.clone()),
-        since_view: role.map_or(0, |role| role.since.0),
+        since_view: role.map_or_default(|role| role.since.0),
         candidates: Vec::new(),
         label: Some(label(name).into_owned()),
         stale: Some(is_stale),

@@ -52,7 +52,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         state: variant_name(status.state).into(),
         stale: Some(status.is_stale()),
         partial: None,
-        view: view.map_or(0, view::View::number),
+        view: view.map_or_default(view::View::number),
         digest: view.map(|v| v.digest().to_string()),
         coordinator: view.map(|v| v.coordinator().name.clone()),
         token: view.map(|v| v.token().0),

@@ -136,7 +136,7 @@ pub(super) fn missing_seeds(
             continue;
         }
         let name = &seed.name;
-        let voter = seed.member.as_deref().map_or_else(String::new, |member| format!(" ({member})"));
+        let voter = seed.member.as_deref().map_or_default(|member| format!(" ({member})"));
         let answer = answer(view, seed);
         let margin = match may_lose {
             _ if is_stuck => "",

@@ -95,7 +95,7 @@ fn events_about(memory: &Memory, name: &str, me: &str) -> Vec<Arc<Event>> {
 fn last_entry(memory: &Memory, me: &str, events: &[Arc<Event>]) -> usize {
     let mut views = memory.members.get(me).into_iter().flat_map(|story| &story.changes).map(|it| &it.brief);
     let entry = views.rfind(|view| view.changes.joined.iter().any(|it| it == me));
-    entry.map_or(0, |view| events.partition_point(|event| event.at < view.at))
+    entry.map_or_default(|view| events.partition_point(|event| event.at < view.at))
 }
 
 /// Returns the index of the first event within `TROUBLES_BEFORE` of the departure at index `ended`.
@@ -120,7 +120,7 @@ fn open_doubts(events: &[Arc<Event>]) -> &[Arc<Event>] {
             Kind::ViewInstalled { .. } | Kind::MemberCleared { .. } | Kind::FinalCheckPassed(_)
         )
     });
-    &events[settled.map_or(0, |index| index + 1)..]
+    &events[settled.map_or_default(|index| index + 1)..]
 }
 
 /// Returns the last failed check among `events`, if it met a refused connection.

@@ -169,7 +169,7 @@ fn lasting(memory: &Memory, name: &str, now: Now<'_>) -> String {
 fn split_off(memory: &Memory, name: &str, now: Now<'_>) -> Words {
     let me = now.me;
     let split = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Excluded { .. }));
-    let ago = split.map_or_else(String::new, |split| format!(" {} ago", now.age(split)));
+    let ago = split.map_or_default(|split| format!(" {} ago", now.age(split)));
     let doubt = format!("{me} went on without the others{ago}, so it can't know whether they still send");
     let text = if name == me {
         format!("{doubt} it requests.")
@@ -187,7 +187,7 @@ fn without_majority(
     now: Now<'_>,
 ) -> Words {
     let me = now.me;
-    let lasting = majority_lost(memory).map_or_else(String::new, |lost| format!(" for {}", now.age(lost)));
+    let lasting = majority_lost(memory).map_or_default(|lost| format!(" for {}", now.age(lost)));
     let cut = format!("{me} has had no contact with a majority of the voters{lasting}");
     let text = match (refusal, absence) {
         (Some(refusal), _) => format!(

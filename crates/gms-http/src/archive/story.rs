@@ -35,7 +35,7 @@ fn is_repeated_by_evidence(event: &Event) -> bool {
 
 fn lines(name: &str, event: &Event) -> Vec<Line> {
     let Some(at) = time(event) else { return Vec::new() };
-    let mut lines = verdict(name, event).map_or_else(Vec::new, |verdict| evidence::lines(at, verdict));
+    let mut lines = verdict(name, event).map_or_default(|verdict| evidence::lines(at, verdict));
     let said =
         sentence(name, event).map(|text| Line { at, text, is_routine: is_passing_refusal(&event.kind) });
     if matches!(event.kind, Kind::Excluded { .. }) {

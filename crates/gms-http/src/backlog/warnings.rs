@@ -67,7 +67,7 @@ impl Warnings {
     /// Starts a reader. One that resumes after an id also learns who was heard since that event.
     pub(super) fn cursor(&self, resume: Option<u64>) -> Cursor {
         let past = self.latest.iter().rfind(|it| resume.is_none_or(|id| it.entry.id < id));
-        Cursor { read: 0, past: past.map_or(0, |it| it.number) }
+        Cursor { read: 0, past: past.map_or_default(|it| it.number) }
     }
 
     /// Returns the next warning for a reader that has the events up to the id `last`.

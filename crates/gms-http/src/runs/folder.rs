@@ -135,7 +135,7 @@ fn work(folder: &Path, mut identity: Option<(u64, u64)>, queue: Receiver<Task>) 
                 let Some(kept) = kept.upgrade() else { continue };
                 first_new = first_new.min(kept.number);
                 let is_free = |number: &u64| file(folder, *number).symlink_metadata().is_err();
-                let after_last = files.last_key_value().map_or(0, |(_, last)| last + 1);
+                let after_last = files.last_key_value().map_or_default(|(_, last)| last + 1);
                 let number = (kept.number.max(after_last)..u64::MAX).find(is_free).unwrap_or(kept.number);
                 files.insert(kept.number, number);
                 let written = write(folder, number, &kept);

@@ -180,7 +180,7 @@ impl Jobs {
 
 /// The bytes that a run counts for towards `BYTES_MAX`.
 fn weight(kept: &Arc<Kept>) -> usize {
-    RUN_BYTES + kept.what.output.len() + kept.saved.as_ref().map_or(0, |saved| saved.what.output.len())
+    RUN_BYTES + kept.what.output.len() + kept.saved.as_ref().map_or_default(|saved| saved.what.output.len())
 }
 
 /// Whether the run must be written to disk again.

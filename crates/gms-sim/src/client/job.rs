@@ -34,7 +34,7 @@ pub(crate) fn period_ms(schedule: &str) -> u64 {
 /// The newest slot that has started, or the start of the schedule if that is later.
 pub(crate) fn through_ms(progress: &Progress) -> u64 {
     let last = progress.last.map(|(run, _)| run);
-    progress.running.or(last).map_or(0, |run| run.slot_ms).max(progress.from_ms)
+    progress.running.or(last).map_or_default(|run| run.slot_ms).max(progress.from_ms)
 }
 
 /// The state of one job client.

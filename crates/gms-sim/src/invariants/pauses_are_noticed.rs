@@ -48,7 +48,7 @@ impl Observer for PausesAreNoticed {
         };
         let Some(view) = process.view() else { return Ok(()) };
         self.tally.check();
-        let late = planned.map_or_else(Default::default, |planned| local.since(planned));
+        let late = planned.map_or_default(|planned| local.since(planned));
         if was_noticed || late <= view.timing().heartbeat_interval {
             return Ok(());
         }

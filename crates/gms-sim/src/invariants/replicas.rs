@@ -47,7 +47,7 @@ pub(super) fn wrong_voters(look: Look<'_>, view: &View, is_due: impl Fn(&Process
         return None;
     }
     let process = |member: &Member| look.process_of(&member.id).map(|index| &look.processes[index]);
-    let setting = |process: &Process| process.replica().map_or(0, |it| usize::from(it.voters));
+    let setting = |process: &Process| process.replica().map_or_default(|it| usize::from(it.voters));
     let wanted = view.records().filter_map(process).map(setting).max()?;
     let is_eligible = |it: &&Process| {
         setting(it) > 0

@@ -232,9 +232,9 @@ impl SlotsAreCounted {
         let inherited =
             self.cluster.filter(|_| !self.closed_ms.contains_key(&cluster) && !view.has_durable_schedules());
         let inherited =
-            inherited.filter(|_| look.truth.disks.slowest.is_zero()).map_or(0, |it| self.closed_ms[&it]);
+            inherited.filter(|_| look.truth.disks.slowest.is_zero()).map_or_default(|it| self.closed_ms[&it]);
         let closed_ms = self.closed_ms.entry(cluster).or_insert(inherited);
-        *closed_ms = (*closed_ms).max(new.last.map_or(0, |(run, _)| run.slot_ms));
+        *closed_ms = (*closed_ms).max(new.last.map_or_default(|(run, _)| run.slot_ms));
         self.cluster = Some(cluster);
         let finished = new.last.filter(|(_, outcome)| *outcome != Outcome::Interrupted);
         // Allow a margin. A member extrapolates the seeds' times by its own clock, which may drift,

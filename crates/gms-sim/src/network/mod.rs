@@ -280,13 +280,13 @@ impl Network {
     /// How long a packet waits for its connection, and behind the handshakes of others.
     pub(crate) fn link_wait(&mut self, now: Timestamp, from: Host, to: Host) -> Duration {
         let rtt = self.default.delay_mean * 2;
-        self.handshakes.as_mut().map_or(Duration::ZERO, |it| it.wait(now, from, to, rtt))
+        self.handshakes.as_mut().map_or_default(|it| it.wait(now, from, to, rtt))
     }
 
     /// How long a probe waits for its own connection.
     pub(crate) fn probe_wait(&mut self, now: Timestamp) -> Duration {
         let rtt = self.default.delay_mean * 2;
-        self.handshakes.as_mut().map_or(Duration::ZERO, |it| it.start(now, rtt))
+        self.handshakes.as_mut().map_or_default(|it| it.start(now, rtt))
     }
 
     /// When a datagram of `bytes` sent now arrives: not at all, once, or twice.
@@ -306,7 +306,7 @@ impl Network {
         let first = link.transit(rng) + link.held_back(rng);
         let second = link.duplicates(rng).then(|| first + link.transit(rng));
         let bandwidth = link.bandwidth;
-        let queued = bandwidth.map_or(Duration::ZERO, |bandwidth| self.queue_up(now, from, bytes, bandwidth));
+        let queued = bandwidth.map_or_default(|bandwidth| self.queue_up(now, from, bytes, bandwidth));
         let queued = queued + self.link_wait(now, from, to);
         if is_lost {
             return [None, None];

@@ -46,7 +46,7 @@ pub(super) fn judge(run: &mut Run<'_>) -> Option<Duration> {
     let together = settling.troubled_at;
 
     // Late answers of DNS must not disturb the cluster.
-    let lag = run.world.look().truth.replicas.as_ref().map_or(Duration::ZERO, |it| it.dns_delay());
+    let lag = run.world.look().truth.replicas.as_ref().map_or_default(|it| it.dns_delay());
     run.pass(lag.max(t * SETTLES))?;
     run.judge(STAYS_WELL, trouble(run.world))?;
     if has_jobs {

@@ -132,7 +132,7 @@ impl Scenario {
 
     /// One more than the highest host on which a process ever starts. This is the next free host.
     pub fn hosts(&self) -> usize {
-        self.started().last().map_or(0, |host| host + 1)
+        self.started().last().map_or_default(|host| host + 1)
     }
 
     /// The scenario without what it says about hosts on which no process ever starts.

@@ -48,7 +48,7 @@ impl World {
             Fault::CrashOn { .. } => self.ambush = Some(fault),
             Fault::Restart { host, elsewhere } => {
                 // The slot is the offset of the process's port from the default port.
-                let slot = self.resident(host).map_or(0, |index| self.processes[index].slot);
+                let slot = self.resident(host).map_or_default(|index| self.processes[index].slot);
                 self.crash(host);
                 self.start(host, if elsewhere { (slot + 1) % 1_000 } else { slot });
             }

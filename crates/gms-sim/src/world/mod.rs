@@ -214,7 +214,7 @@ impl World {
     /// How many handshakes have started since [`World::charge_handshakes`].
     #[doc(hidden)]
     pub fn handshakes(&self) -> usize {
-        self.net.handshakes.as_ref().map_or(0, |it| it.count)
+        self.net.handshakes.as_ref().map_or_default(|it| it.count)
     }
 
     /// The world's time.

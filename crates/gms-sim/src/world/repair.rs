@@ -35,7 +35,7 @@ impl World {
         }
         let (mut core, needs_command) = self.choose_voters();
         core.extend(self.all_hosts().into_iter().filter(|_| self.rng.u32(0..3) == 0));
-        let wanted = self.truth.replicas.as_ref().map_or(0, |it| usize::from(it.voters));
+        let wanted = self.truth.replicas.as_ref().map_or_default(|it| usize::from(it.voters));
         let core = self.with_newcomers(core, wanted);
 
         self.net.heal_among(&core);

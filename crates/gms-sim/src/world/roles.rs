@@ -30,7 +30,7 @@ pub(super) const OWN_SHARDS: ClaimId = ClaimId(1 << 63);
 fn claim_for(role: &str) -> ClaimId {
     let group = role.split_once('/').map_or(role, |(group, _)| group);
     let number = group.strip_prefix('r').and_then(|number| number.parse::<u64>().ok());
-    ClaimId(OWN_SHARDS.0 + number.map_or(0, |number| number + 1))
+    ClaimId(OWN_SHARDS.0 + number.map_or_default(|number| number + 1))
 }
 
 impl World {

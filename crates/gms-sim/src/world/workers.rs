@@ -211,7 +211,7 @@ impl World {
             let cluster_time = node.cluster_time_ms(clock.local(self.now));
             return (clock, cluster_time.unwrap_or_else(|| clock.unix_us(self.now) / 1_000));
         }
-        let shift_ms = client.job.as_ref().map_or(0, |job| job.wall_shift_ms);
+        let shift_ms = client.job.as_ref().map_or_default(|job| job.wall_shift_ms);
         (client.clock, Clock::new(self.now, shift_ms).unix_us(self.now) / 1_000)
     }
 

@@ -52,7 +52,7 @@ pub(super) fn complete_checksum(frame: &mut [u8]) -> Option<()> {
 /// Adds 16-bit words, as RFC 1071 describes.
 fn sum(bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks();
-    let last = rest.first().map_or(0, |byte| u64::from(*byte) << 8);
+    let last = rest.first().map_or_default(|byte| u64::from(*byte) << 8);
     words.iter().map(|word| u64::from(u16::from_be_bytes(*word))).sum::<u64>() + last
 }
 

@@ -308,7 +308,7 @@ impl Crowd {
 
     /// The time of one of a member's heartbeats, as far as its lists show it.
     pub(crate) fn estimate_heartbeat(&self, place: usize) -> u64 {
-        let founded_at = self.seen[0].lists.first().map_or(0, |list| list.at);
+        let founded_at = self.seen[0].lists.first().map_or_default(|list| list.at);
         if !self.plan.contender.is_gms() {
             return founded_at;
         }

@@ -44,7 +44,7 @@ pub(super) fn check(file: &Path, bytes: &[u8], skip_files: bool) -> Result<(), F
     }
     // Find lines that look like assignments, but that the parser did not take for any.
     for (line, text) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-        let name = text.split_once('=').map_or("", |(name, _)| name.trim());
+        let name = text.split_once('=').map_or_default(|(name, _)| name.trim());
         if setting(&root, name).is_some() && !set.contains_key(name) && mistakes.is_empty() {
             let lost =
                 "systemd takes this for a part of the line above: close its quote, or remove its last \\";

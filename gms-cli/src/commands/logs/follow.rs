@@ -55,7 +55,7 @@ pub(super) fn follow(member: &Blocking, args: &LogsArgs, mut all: Runs) -> Resul
         output::complain(&format!("no run of {} is going: waiting for the next", label(&args.role)));
     }
     let first = wanted(args, &all).nth(args.last - 1).map(PastRun::key);
-    let missed_from_ms = first.map_or(0, |(_, slot_ms, _)| slot_ms);
+    let missed_from_ms = first.map_or_default(|(_, slot_ms, _)| slot_ms);
     let (done, offsets) = Default::default();
     let mut follower = Follower {
         member,

@@ -79,7 +79,7 @@ pub(super) fn stop(args: &OrderArgs, waits: bool) -> Result<(), Failure> {
         role => role?.job.and_then(|job| job.progress?.running),
     };
     // If nothing is running, send 0, which matches no run. The member then says why it refuses.
-    let slot_ms = seen.map_or(0, |run| run.slot_ms);
+    let slot_ms = seen.map_or_default(|run| run.slot_ms);
     order(args, async |client, role| client.stop_run(role, Some(slot_ms)).await)?;
     let run = format!("its run of {:.0}", crate::schedule::timestamp(slot_ms));
     if !waits {

@@ -24,7 +24,7 @@ pub(crate) fn command(args: &TopArgs) -> Result<Code, Failure> {
     let args = &TopArgs { at: remote::located(&args.at) };
     let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     if !is_terminal || std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
-        let page = args.at.at.split(',').find(|at| !at.starts_with("unix:")).map_or_else(String::new, |at| {
+        let page = args.at.at.split(',').find(|at| !at.starts_with("unix:")).map_or_default(|at| {
             let scheme = if at.contains("://") { "" } else { "http://" };
             // Only a bare host gets a slash: under a path, the dashboard is served without one.
             let slash = if at.replace("://", "").contains('/') { "" } else { "/" };

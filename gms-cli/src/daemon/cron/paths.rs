@@ -52,7 +52,7 @@ fn is_copy(name: &str) -> bool {
     // A number or a date may follow, as in `app.bak.2` and `app.20261231`.
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || "-_.:".contains(c));
     let is_dated = name[stem.len()..].split_once('.').is_some_and(|(_, date)| date.len() >= "YYYYMMDD".len());
-    let ending = stem.rsplit_once('.').map_or("", |(_, ending)| ending);
+    let ending = stem.rsplit_once('.').map_or_default(|(_, ending)| ending);
     name.starts_with(['.', '#'])
         || name.ends_with('~')
         || is_dated

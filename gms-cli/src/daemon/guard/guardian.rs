@@ -154,10 +154,8 @@ impl Guardian {
     /// Waits until the run has ended or its time is over, and sends SIGTERM on the way.
     async fn let_run(&mut self, member: &ToMember, mut permission: Permission) {
         let (mut has_sent_term, mut is_member_gone) = (false, false);
-        let linger = std::env::var(LINGER)
-            .ok()
-            .and_then(|ms| ms.parse().ok())
-            .map_or(Duration::ZERO, Duration::from_millis);
+        let linger =
+            std::env::var(LINGER).ok().and_then(|ms| ms.parse().ok()).map_or_default(Duration::from_millis);
         // Until when descendants may run on after the program's own exit.
         let mut lingers_until = Timestamp::FAR_FUTURE;
         loop {

@@ -26,7 +26,7 @@ impl Launch {
     /// Switches to the job's user and home, and returns what to `exec`. Call it only in a process with one
     /// thread.
     pub(super) fn enter(self) -> io::Result<Command> {
-        let variable = |name| self.variables.get(name).map_or("", String::as_str);
+        let variable = |name| self.variables.get(name).map_or_default(String::as_str);
         // As under cron, `kill -- -$$` then reaches the job, and no job can type on the terminal of `gms`.
         // But in a session's leader, setsid(1) sends its work to the background, where it would be killed.
         if !self.command.contains("setsid") || self.identity.is_some() && File::open("/dev/tty").is_ok() {

@@ -95,8 +95,7 @@ impl Local {
         let (gms, given_until) = (self.gms.clone(), Mutex::new(Timestamp::ZERO));
         Box::new(move || {
             // The clock comes first, so that a freeze between the two readings adds no time.
-            let (now, remaining) =
-                (clock::now(), turn.upgrade().map_or(Duration::ZERO, |turn| turn.remaining()));
+            let (now, remaining) = (clock::now(), turn.upgrade().map_or_default(|turn| turn.remaining()));
             let mut given_until = given_until.lock().unwrap_or_else(PoisonError::into_inner);
             if remaining.is_zero() {
                 return replica_report(&gms)

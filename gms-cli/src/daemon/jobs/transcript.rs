@@ -78,7 +78,8 @@ impl Transcript {
 
 /// How many bytes at the end may be the start of a character, or of CR LF.
 fn incomplete(bytes: &[u8]) -> usize {
-    bytes.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len()) + usize::from(bytes.ends_with(b"\r"))
+    bytes.utf8_chunks().last().map_or_default(|chunk| chunk.invalid().len())
+        + usize::from(bytes.ends_with(b"\r"))
 }
 
 fn now_ms() -> u64 {

@@ -83,7 +83,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     let mut death = Death {
         coordinator,
         took: Vec::new(),
-        views: view.as_ref().map_or(0, |view| view.view.saturating_sub(before.view)),
+        views: view.as_ref().map_or_default(|view| view.view.saturating_sub(before.view)),
         view,
         back: Vec::new(),
         noticed: Vec::new(),

@@ -120,7 +120,7 @@ impl Scene<'_> {
 
     /// The lines of `who` from the fault until it dropped the victims, with the time since the fault.
     fn lines(&self, who: &str, until: Duration) -> impl Iterator<Item = (Duration, &Line)> {
-        let lines = self.traces.get(who).map_or(&[][..], Vec::as_slice).iter();
+        let lines = self.traces.get(who).map_or_default(Vec::as_slice).iter();
         lines
             .filter(|line| line.at_ns >= self.fault_ns)
             .map(|line| (Duration::from_nanos(line.at_ns - self.fault_ns), line))

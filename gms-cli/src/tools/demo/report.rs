@@ -62,8 +62,7 @@ impl Death {
             Fault::Leave => "left",
         };
         let last = self.last().map_or_else(|| String::from("?"), time);
-        let back =
-            self.last_back().map_or_else(String::new, |back| format!(", back {} after waking", time(back)));
+        let back = self.last_back().map_or_default(|back| format!(", back {} after waking", time(back)));
         format!("{} {fault}, dropped by every survivor within {last}{back}", names(&self.victims))
     }
 

@@ -48,7 +48,7 @@ fn read(args: &DiagramArgs) -> Result<Traces, Failure> {
     }
     let has_time_of_day = [args.from, args.to].iter().any(|it| matches!(it, Some(Moment::OfDay(_))));
     if is_time_chosen(args) && !has_time_of_day {
-        let from_ns = args.from.map_or(0, |moment| nearest(moment, 0, 0));
+        let from_ns = args.from.map_or_default(|moment| nearest(moment, 0, 0));
         let to_ns = args.to.map_or(u64::MAX, |moment| nearest(moment, 0, 0));
         return Traces::read(files, Some(from_ns..=to_ns));
     }
@@ -152,7 +152,7 @@ fn choose<'a>(traces: &Traces, all: &'a [Incident], args: &DiagramArgs) -> Resul
             .first_ns
             .saturating_sub(LEAD_NS)
             .min(first_warning(traces, incident).unwrap_or(u64::MAX))
-            .max(before.map_or(0, |ended| ended + AFTERMATH_NS)),
+            .max(before.map_or_default(|ended| ended + AFTERMATH_NS)),
         to_ns: incident.last_ns + AFTERMATH_NS,
         zero_ns: incident.first_ns,
     };

@@ -143,7 +143,7 @@ impl Traces {
 
     /// When the clock of this line's machine started.
     fn boot_time_of(&mut self, line: &Line) -> u64 {
-        let wall = line.wall.parse::<Timestamp>().map_or(0, Timestamp::as_nanosecond);
+        let wall = line.wall.parse::<Timestamp>().map_or_default(Timestamp::as_nanosecond);
         let started = u64::try_from(wall).unwrap_or_default().saturating_sub(line.at_ns);
         if let Some(same) = self.clocks.iter().find(|clock| clock.abs_diff(started) < SAME_CLOCK_NS) {
             return *same;

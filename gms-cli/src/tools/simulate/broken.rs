@@ -213,7 +213,7 @@ impl Tail {
         let told = self.lines.iter().filter_map(|line| {
             let line = parse(std::str::from_utf8(line).ok()?)?;
             let (to, what) = step_sentence(&line)?;
-            let to = to.first().map_or_else(String::new, |to| format!(" → {to}"));
+            let to = to.first().map_or_default(|to| format!(" → {to}"));
             Some((Timestamp::from_nanos(line.at_ns).since(began), format!("{}{to}: {what}", line.me)))
         });
         told.collect()

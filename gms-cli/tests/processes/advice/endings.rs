@@ -11,7 +11,7 @@ fn losses_with(member: &Member, candidates: usize) -> Vec<String> {
     member.wait_answer("GET /v1/roles", |all| {
         let web = all["roles"].as_array().into_iter().flatten().find(|it| it["role"] == "web");
         web.map_or(candidates == 0, |web| {
-            web["candidates"].as_array().map_or(0, Vec::len) == candidates
+            web["candidates"].as_array().map_or_default(Vec::len) == candidates
                 && (web["state"] == "owned") == (candidates > 0)
                 && (candidates > 0 || web["job"]["state"] == "orphaned")
         })

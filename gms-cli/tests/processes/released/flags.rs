@@ -21,7 +21,7 @@ fn commands_flags_and_defaults_remain() {
         let mut add = |fact| record.add(&format!("gms{name}"), fact);
         for found in argument.captures_iter(help) {
             let flag = &found[2];
-            add(format!("{flag}{}", found.get(3).map_or("", |_| "=")));
+            add(format!("{flag}{}", found.get(3).map_or_default(|_| "=")));
             if let Some(short) = found.get(1) {
                 add(format!("{flag}(short={})", short.as_str()));
             }

@@ -202,7 +202,7 @@ fn offer_schedule(cluster: &Cluster, n: usize, program: &str) -> Guard {
 fn wait_for_work(cluster: &Cluster) {
     let has_all = |job: &Value| job["candidates"].as_array().is_some_and(|all| all.len() == 3);
     until("three candidates", || cluster[0].get("/v1/roles/tick"), has_all);
-    let written = || cluster.path("out").metadata().map_or(0, |it| it.len());
+    let written = || cluster.path("out").metadata().map_or_default(|it| it.len());
     let before = written();
     until("work on the service", written, |now| *now > before);
     let begun = || cluster.lines("runs").iter().filter(|line| line.starts_with("begin")).count();

@@ -95,7 +95,7 @@ impl Record {
 
     /// Returns the highest sequence number sent to the peer, or zero without any exchange.
     pub(super) fn last_used_number(&self) -> u64 {
-        self.exchange.as_ref().map_or(0, |exchange| exchange.last_used())
+        self.exchange.as_ref().map_or_default(|exchange| exchange.last_used())
     }
 
     /// Whose record this is.

@@ -210,7 +210,8 @@ impl Lateness {
     }
 
     pub(super) fn handle_view_installed(&mut self, facts: &Facts) {
-        let changed = self.size.replace(facts.view.len()).map_or(0, |size| size.abs_diff(facts.view.len()));
+        let changed =
+            self.size.replace(facts.view.len()).map_or_default(|size| size.abs_diff(facts.view.len()));
         if changed > 0 && reach::is_large(&facts.view) {
             // While many members come or go, all are busy with views, and lateness says little.
             self.wasted += budget(facts) * (changed - 1);

@@ -45,7 +45,7 @@ impl Proposer {
 
     /// The round under way; 0 if there is none.
     pub(crate) fn round(&self) -> u32 {
-        self.ballot().map_or(0, |ballot| ballot.round)
+        self.ballot().map_or_default(|ballot| ballot.round)
     }
 
     /// Whether `ballot` is the one under way.

@@ -230,7 +230,7 @@ impl Progress {
     pub(super) fn notify(&mut self, notice: Notice) {
         self.notices_made = self.notices_made.saturating_add(1);
         let index = self.notices.iter().position(Option::is_none).unwrap_or(self.notices.len() - 1);
-        let count = notice.count.saturating_add(self.notices[index].map_or(0, |folded| folded.count));
+        let count = notice.count.saturating_add(self.notices[index].map_or_default(|folded| folded.count));
         self.notices[index] = Some(Notice { number: self.notices_made, count, ..notice });
     }
 

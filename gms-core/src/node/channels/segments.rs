@@ -78,7 +78,8 @@ impl Sender {
     }
 
     fn start(&mut self) -> Vec<NoteBody> {
-        self.unacknowledged = (0..self.messages.front().map_or(0, |(_, it)| count_for(it.len()))).collect();
+        self.unacknowledged =
+            (0..self.messages.front().map_or_default(|(_, it)| count_for(it.len()))).collect();
         self.window()
     }
 

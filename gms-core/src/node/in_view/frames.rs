@@ -97,7 +97,7 @@ impl InView {
         self.catch_up.keep_if_early(installed, from, &body);
         match body {
             FrameBody::SuspectMembers { accusation, requests } => {
-                let flags = self.facts.contacts.get(&from).map_or_else(Default::default, |r| r.flags());
+                let flags = self.facts.contacts.get(&from).map_or_default(|r| r.flags());
                 self.health.handle_suspect_members(&self.facts, from, flags, accusation, &requests, out);
             }
             FrameBody::Fence { base, base_digest, members } => {

@@ -30,7 +30,7 @@ impl Reconciler<'_> {
         for job in &jobs {
             for copy in &job.copies {
                 let known = newest.entry(*copy).or_default();
-                *known = job.generation.map_or(0, |it| it.own).max(*known);
+                *known = job.generation.map_or_default(|it| it.own).max(*known);
             }
         }
         let changed = jobs.iter().filter_map(|job| {

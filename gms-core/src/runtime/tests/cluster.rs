@@ -354,8 +354,9 @@ async fn dropped_messages_are_counted_by_cause() {
 async fn heartbeats_and_requests_are_counted_at_both_ends() {
     let network = MemoryNetwork::new();
     let (m0, m1) = (start(&network, 0, builder(0)).await.gms, start(&network, 1, builder(1)).await.gms);
-    let count =
-        |counts: &[(&str, u64)], kind| counts.iter().find(|(name, _)| *name == kind).map_or(0, |it| it.1);
+    let count = |counts: &[(&str, u64)], kind| {
+        counts.iter().find(|(name, _)| *name == kind).map_or_default(|it| it.1)
+    };
     for kind in ["Heartbeat", "HeartbeatRequest"] {
         let received = || count(&m1.stats().datagrams_received, kind);
         let before = received();

@@ -250,7 +250,7 @@ impl Cluster {
         let known = self.turns.stints.len();
         let read = self.hosts.folder.read_lines(|line| self.turns.add(line));
         for stint in &mut self.turns.stints[known..] {
-            stint.held_up = Process::open(stint.pid).map_or(0, Process::held_up);
+            stint.held_up = Process::open(stint.pid).map_or_default(Process::held_up);
         }
         read
     }

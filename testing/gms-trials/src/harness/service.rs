@@ -43,11 +43,11 @@ impl Service {
     /// Signals the main process, its guardians and the program. Returns how many of the four were
     /// there.
     pub(crate) fn hit(&mut self, hits: [Hit; 4]) -> usize {
-        let chain = self.main().map_or_else(Vec::new, Process::chain);
+        let chain = self.main().map_or_default(Process::chain);
         let count = chain.len();
         self.hit_at = now();
         if hits == [Hit::Stop; 4] {
-            let tree = self.main().map_or_else(Vec::new, Process::freeze_tree);
+            let tree = self.main().map_or_default(Process::freeze_tree);
             self.frozen = tree.iter().map(|process| process.pid).collect();
             self.hit.extend(tree);
             return count;

@@ -208,7 +208,7 @@ impl Hosts {
             launch.program_flags.push(workload::run_length(&mut self.rng));
         }
         self.cluster.launch(place, &launch)?;
-        let pid = self.cluster.member(place).map_or(0, |member| member.pid);
+        let pid = self.cluster.member(place).map_or_default(|member| member.pid);
         let is_meant_to_drain = self.faults.iter().any(|(_, fault)| *fault == Fault::Drain(place));
         self.lives[place] = Some(Life {
             pid,

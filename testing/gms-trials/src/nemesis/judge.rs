@@ -87,7 +87,7 @@ impl Record {
         let needs_founding = now.lists.iter().any(|list| is_lost(&list.places));
         let mut voters =
             now.lists[0].places.iter().flatten().filter(|place| !self.voters.is_empty() || **place < SEEDS);
-        let time = (limit + self.workload.map_or(0, |_| CLIENTS)) * self.t + PROGRAM_START + self.pause;
+        let time = (limit + self.workload.map_or_default(|_| CLIENTS)) * self.t + PROGRAM_START + self.pause;
         let limit = if now.has(hangs) {
             Err("a running member's program or guardian was frozen")
         } else if is_intact {

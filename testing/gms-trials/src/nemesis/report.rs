@@ -151,12 +151,12 @@ impl Report {
 
     /// How often a check passed.
     pub fn held(&self, check: Check) -> u64 {
-        self.tallies.get(&check).map_or(0, |tally| tally.held)
+        self.tallies.get(&check).map_or_default(|tally| tally.held)
     }
 
     /// How often a check could not be judged.
     pub fn exempt(&self, check: Check) -> u64 {
-        self.tallies.get(&check).map_or(0, |tally| tally.exempt.values().sum())
+        self.tallies.get(&check).map_or_default(|tally| tally.exempt.values().sum())
     }
 
     fn applies(&self, check: Check) -> bool {

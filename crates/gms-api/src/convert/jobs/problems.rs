@@ -261,7 +261,7 @@ impl Problems {
         let newest = progress.running.or_else(|| Some(progress.last?.0));
         // No new run starts for a slot up to `reached_ms`. `from_ms` is where the schedule began,
         // or where a resume or a skip has moved that beginning.
-        let reached_ms = newest.map_or(0, |run| run.slot_ms).max(progress.from_ms);
+        let reached_ms = newest.map_or_default(|run| run.slot_ms).max(progress.from_ms);
         let is_overdue = |due: &u64| due.saturating_add(grace_ms) < now_ms && progress.paused_ms.is_none();
         // A new schedule may begin slightly in the future, but by less than `grace_ms`.
         if reached_ms > now_ms.saturating_add(grace_ms) {
@@ -320,7 +320,7 @@ impl Problems {
 
 /// Since when an idle owner could have started the run that an operator has asked for.
 fn request_waits_since(job: &JobStatus<'_>, progress: &Progress) -> Option<u64> {
-    let ended_ms = progress.last_result().map_or(0, |(run, _)| run.ended_ms);
+    let ended_ms = progress.last_result().map_or_default(|(run, _)| run.ended_ms);
     let since_ms = progress.requested_ms?.max(ended_ms).max(job.mark.as_ref()?.since_ms);
     (job.owner.is_some() && progress.running.is_none()).then_some(since_ms)
 }

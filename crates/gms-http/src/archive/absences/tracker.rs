@@ -28,7 +28,7 @@ impl Tracker {
     pub(crate) fn follow(&mut self, stamped: &StampedEvent, gms: &Gms, archive: &Archive) {
         let note = |member: &Member, state: State, is_late: bool| {
             let change = Change {
-                at_us: Timestamp::try_from(stamped.at).map_or(0, |at| at.as_microsecond()),
+                at_us: Timestamp::try_from(stamped.at).map_or_default(|at| at.as_microsecond()),
                 member: member.name.clone(),
                 addr: member.endpoint.addr,
                 state,

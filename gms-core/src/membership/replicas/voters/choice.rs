@@ -52,7 +52,8 @@ fn wants_durable(member: &Member) -> bool {
 impl<'a> Electorate<'a> {
     //= docs/protocol.md#rp-4
     pub(crate) fn of(view: &'a View) -> Self {
-        let setting = |member: &Member| member.replica().filter(|it| !it.leaves).map_or(0, |it| it.voters);
+        let setting =
+            |member: &Member| member.replica().filter(|it| !it.leaves).map_or_default(|it| it.voters);
         let wanted = view.records().map(setting).max().unwrap_or(0).clamp(1, super::super::VOTERS_MAX).into();
         // Most voters decide whether schedules are durable, so a promotion could end that. But if
         // the last replica with that setting leaves, the operator is turning it off.

@@ -83,7 +83,7 @@ impl Recipe for Etcd {
 
 /// How many clients hold the lock or wait for it.
 fn queue(cluster: &Cluster) -> Option<usize> {
-    Some(ask(cluster, "get --prefix job/")?["kvs"].as_array().map_or(0, Vec::len))
+    Some(ask(cluster, "get --prefix job/")?["kvs"].as_array().map_or_default(Vec::len))
 }
 
 fn ask(cluster: &Cluster, what: &str) -> Option<Value> {

@@ -82,7 +82,7 @@ impl Client {
         // the rest of the lease decides the takeover time.
         let pause_ms = if self == Self::Etcdctl { 3333.0 * phase } else { 100.0 + 200.0 * phase };
         std::thread::sleep(Duration::from_millis(pause_ms as u64));
-        let tree = holder.main().map_or_else(Vec::new, Process::tree);
+        let tree = holder.main().map_or_default(Process::tree);
         let killed = now();
         if self == Self::LeadsMember {
             servers.kill(place);

@@ -45,7 +45,7 @@ pub(super) fn noticed(noticed: &Noticed) -> String {
 
 /// Describes a run's idle cost for the progress output.
 pub(super) fn idle(idle: &Idle) -> String {
-    let bytes = idle.bytes.map_or(String::new(), |bytes| format!("{bytes:.0} bytes/s, "));
+    let bytes = idle.bytes.map_or_default(|bytes| format!("{bytes:.0} bytes/s, "));
     format!("{bytes}{:.2} ms CPU/s, {:.1} MiB", idle.cpu_ms, idle.rss_mib)
 }
 

@@ -141,7 +141,10 @@ fn metrics(cluster: &Cluster, place: usize) -> String {
 
 /// Memory that the attacked member has in use, in bytes.
 fn memory(cluster: &Cluster) -> u64 {
-    cluster.member(ATTACKED).and_then(|member| Used::of(member.pid).ok()).map_or(0, |used| used.rss << 10)
+    cluster
+        .member(ATTACKED)
+        .and_then(|member| Used::of(member.pid).ok())
+        .map_or_default(|used| used.rss << 10)
 }
 
 /// Whether `event` shows that a healthy member was removed or lost its lease.

@@ -160,7 +160,7 @@ impl<'a> Rounds<'a> {
         let failed = |error| Failure::fault(format!("{} can't be opened: {error}", pipe.display()));
         let _go = File::options().read(true).write(true).open(&pipe).map_err(failed)?;
         self.until(WARM_UP, |judge| judge.have_all_written() || judge.owner() != Some(run))?;
-        let tree = self.clients[run.place].main().map_or_else(Vec::new, Process::tree);
+        let tree = self.clients[run.place].main().map_or_default(Process::tree);
         let client = tree.first().and_then(Process::executable);
         let (supervisors, program) = tree.into_iter().partition(|process| process.executable() == client);
         let victim = Victim { run, supervisors, program, writing };
@@ -185,7 +185,7 @@ impl<'a> Rounds<'a> {
         let member =
             self.servers.get(place).filter(|_| self.entry.build().is_some() && number.is_multiple_of(2));
         let cgroup = if member.is_some() { place.to_string() } else { format!("{place}/client") };
-        let fault = format!("{way} of the client{}", member.map_or("", |_| " and its member"));
+        let fault = format!("{way} of the client{}", member.map_or_default(|_| " and its member"));
         let freezer = self.freezers.iter().position(|freezer| Some(freezer.version) == way.freezer());
         let mut stopped = Vec::new();
         if let Some(freezer) = freezer {

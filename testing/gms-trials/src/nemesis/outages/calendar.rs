@@ -233,7 +233,7 @@ impl Calendar {
     fn ready_at(&self, job: &Job, time: WallTime) -> BootTime {
         let attempts = job.slots.range(..=time).flat_map(|(_, slot)| &slot.attempts);
         let hung = attempts.rev().find(|attempt| attempt.hangs);
-        hung.map_or(0, |attempt| attempt.last_line).max(self.boot_time(time))
+        hung.map_or_default(|attempt| attempt.last_line).max(self.boot_time(time))
     }
 
     /// How long this time may have waited for its start while nothing was down.
@@ -439,7 +439,7 @@ impl Calendar {
 
     fn round_of(&self, time: WallTime) -> u64 {
         let near = self.outages.iter().find(|outage| self.booted + outage.time.end >= time);
-        near.or_else(|| self.outages.last()).map_or(0, |outage| outage.round)
+        near.or_else(|| self.outages.last()).map_or_default(|outage| outage.round)
     }
 }
 

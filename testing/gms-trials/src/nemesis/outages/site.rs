@@ -139,7 +139,7 @@ impl Site {
     /// Whether a member sees all members, and each job with its newest schedule, an owner and all
     /// candidates.
     pub(super) fn is_whole_at(&self, place: usize) -> bool {
-        let count = |list: &serde_json::Value| list.as_array().map_or(0, Vec::len);
+        let count = |list: &serde_json::Value| list.as_array().map_or_default(Vec::len);
         let roles = self.cluster.json(place, "roles");
         let is_whole = |job: usize| {
             let role = find(&roles, job)?;

@@ -62,7 +62,7 @@ impl Nemesis {
         self.wait_until(due)?;
         self.hosts.cluster.turns.split_until = due;
         // A restart may break a majority. Like a stall, that excuses a late owner, but no second one.
-        due += split.restart.map_or(0, |_| RECOVERING * self.record.t);
+        due += split.restart.map_or_default(|_| RECOVERING * self.record.t);
         while !self.is_at_work()? {
             if now() > due + self.stalls.since(healed) {
                 return Ok(Verdict::Broken("no owner had the largest token after a false bootstrap".into()));
@@ -74,7 +74,7 @@ impl Nemesis {
         if turns.overlapped_at > turns.split_until {
             return Ok(Verdict::Broken(format!("two clusters still worked {REUNION} T after healing")));
         }
-        let alone_since = turns.last().map_or(0, |owner| owner.first).max(turns.overlapped_at);
+        let alone_since = turns.last().map_or_default(|owner| owner.first).max(turns.overlapped_at);
         let took = alone_since.saturating_sub(healed) as f64 / self.record.t as f64;
         self.note(&format!("  one owner {took:.2} T after healing"));
         Ok(Verdict::Held(took))

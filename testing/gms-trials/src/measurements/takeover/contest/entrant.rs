@@ -130,7 +130,7 @@ impl Entrant {
         let client = self.clients[place].as_mut().expect("a system that is ready has all clients");
         // Finding the processes takes longer than some takeovers, so it comes before the clock is
         // read.
-        let tree = Process::open(client.running.0.id()).map_or_else(Vec::new, Process::tree);
+        let tree = Process::open(client.running.0.id()).map_or_default(Process::tree);
         let program = Process::open(holder.pid);
         let (signal, targets): (_, Vec<&Process>) = match case {
             Case::Kill => (Signal::KILL, tree.iter().take(1).collect()),

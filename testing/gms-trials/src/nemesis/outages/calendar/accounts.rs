@@ -199,8 +199,10 @@ impl Calendar {
     /// Whether the job was removed while this slot was open. A removed job loses its open run and
     /// its notices.
     pub(super) fn met_a_removal(&self, job: &Job, time: WallTime, slot: &Slot) -> bool {
-        let lasted =
-            slot.attempts.last().map_or(0, |last| (self.booted + last.last_line).0.saturating_sub(time.0));
+        let lasted = slot
+            .attempts
+            .last()
+            .map_or_default(|last| (self.booted + last.last_line).0.saturating_sub(time.0));
         let wait = self.wait_of(job, time).max(lasted + self.patience());
         job.timetable.edit_at(time, wait).is_some_and(|edit| edit.removes)
     }
