@@ -68,8 +68,7 @@ impl Folder {
 #[track_caller]
 fn run(command: &mut Command, code: i32) -> (String, String) {
     let output = command.output().expect("gms-bench starts");
-    let [said, complained] =
-        [output.stdout, output.stderr].map(|it| String::from_utf8_lossy(&it).into_owned());
+    let [said, complained] = [output.stdout, output.stderr].map(String::from_utf8_lossy_owned);
     assert_eq!(output.status.code(), Some(code), "{command:?}: {said}{complained}");
     (said, complained)
 }

@@ -156,7 +156,7 @@ fn ask_systemd() -> Option<String> {
                   ExecStart,User,Group,SupplementaryGroups,AmbientCapabilities";
     let output =
         withhold(&mut Command::new("systemctl")).args(["show", UNIT, "--property", wanted]).output().ok()?;
-    let properties = String::from_utf8_lossy(&output.stdout).into_owned();
+    let properties = String::from_utf8_lossy_owned(output.stdout);
     // In a chroot, systemctl succeeds without an answer.
     properties.lines().any(|line| line == "LoadState=loaded").then_some(properties)
 }

@@ -341,7 +341,7 @@ fn read_until(stream: &mut TcpStream, text: &str) -> String {
         assert_eq!(stream.read(&mut byte).unwrap(), 1, "it ended after {}", String::from_utf8_lossy(&seen));
         seen.extend(byte);
     }
-    String::from_utf8_lossy(&seen).into_owned()
+    String::from_utf8_lossy_owned(seen)
 }
 
 #[test]

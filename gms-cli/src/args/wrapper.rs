@@ -80,5 +80,5 @@ fn parent_of(pid: &str) -> Option<String> {
 }
 
 fn read(pid: &str, file: &str) -> Option<String> {
-    Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).ok()?).into_owned())
+    Some(String::from_utf8_lossy_owned(fs::read(format!("/proc/{pid}/{file}")).ok()?))
 }

@@ -184,7 +184,7 @@ fn until_one_has_it(lab: &Lab, old: Option<usize>) -> usize {
 /// Runs a program on the witness. Returns what it says, and whether it succeeds.
 fn run(lab: &Lab, program: &str, args: &[&str]) -> (String, bool) {
     let output = lab.command_on(WITNESS, Path::new(program)).args(args).output().expect("it starts");
-    (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
+    (String::from_utf8_lossy_owned(output.stdout), output.status.success())
 }
 
 fn mac(host: usize) -> String {

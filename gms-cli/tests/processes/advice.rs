@@ -56,7 +56,7 @@ fn read(path: impl AsRef<Path>) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     match path.read_dir() {
         Ok(entries) => entries.map(|entry| read(entry.unwrap().path())).collect(),
-        Err(_) => String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned(),
+        Err(_) => String::from_utf8_lossy_owned(fs::read(path).unwrap()),
     }
 }
 

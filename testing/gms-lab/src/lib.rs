@@ -307,7 +307,7 @@ fn remove_leftovers() {
 /// Removes namespaces; a failure shows itself in the next lab, not here, where something may be failing already.
 fn remove_namespaces(doomed: impl Fn(&str) -> bool) {
     let list = Command::new("ip").args(["netns", "list"]).output();
-    let list = list.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let list = list.map(|output| String::from_utf8_lossy_owned(output.stdout)).unwrap_or_default();
     for name in list.lines().filter_map(|line| line.split_whitespace().next()).filter(|name| doomed(name)) {
         drop(ip(&["netns", "del", name]));
     }

@@ -40,8 +40,7 @@ impl Folder {
     #[track_caller]
     fn run(&self, line: &str, code: i32) -> (String, String) {
         let run = Command::new(PROGRAM).args(line.split(' ')).current_dir(&self.0).output().expect(line);
-        let [said, complained] =
-            [run.stdout, run.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
+        let [said, complained] = [run.stdout, run.stderr].map(String::from_utf8_lossy_owned);
         assert_eq!(run.status.code(), Some(code), "{line}:\n{said}\n{complained}");
         (said, complained)
     }

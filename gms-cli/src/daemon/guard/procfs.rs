@@ -68,7 +68,7 @@ pub(super) fn numbers(status: &str, field: &str) -> Vec<u32> {
 /// The text of `proc_pid_status(5)`, or nothing.
 pub(super) fn status(pid: Pid) -> String {
     // The name may have any bytes.
-    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/status")).unwrap_or_default()).into_owned()
+    String::from_utf8_lossy_owned(fs::read(format!("/proc/{pid}/status")).unwrap_or_default())
 }
 
 /// Whether it has ended for certain, even if nobody has waited for it.

@@ -131,9 +131,7 @@ fn dead_services_are_missed_after_a_power_cut() {
     lead("lonely", &first, 0).end_by(Signal::KILL);
     wait_until("the disk has both services", || {
         let files = ["memo.a", "memo.b"].into_iter().filter_map(|it| fs::read(dir.path().join(it)).ok());
-        files
-            .map(|it| String::from_utf8_lossy(&it).into_owned())
-            .any(|it| it.contains("shop") && it.contains("lonely"))
+        files.map(String::from_utf8_lossy_owned).any(|it| it.contains("shop") && it.contains("lonely"))
     });
     drop((first, second, hosts));
     let first = start();

@@ -91,7 +91,7 @@ fn no_command_line_shows_the_check() {
     let check = format!("cat /proc/[0-9]*/cmdline > seen; echo {needle} >> checks");
     with_each_check(&check, "--health-interval 1h", |host| {
         wait_for_checks(host, 1);
-        let seen = String::from_utf8_lossy(&fs::read(host.file("seen")).unwrap()).into_owned();
+        let seen = String::from_utf8_lossy_owned(fs::read(host.file("seen")).unwrap());
         assert!(seen.contains("gms\0run\0"), "the check sees command lines");
         assert!(!seen.contains(&needle));
     });

@@ -138,7 +138,7 @@ impl Bench<'_> {
             stolen_percent: ticks.percent_since(|ticks| ticks.stolen),
             is_optimised: !cfg!(debug_assertions) || part.runs(CARGO_BENCH),
         };
-        let output = String::from_utf8_lossy(&fs::read(stdout)?).into_owned();
+        let output = String::from_utf8_lossy_owned(fs::read(stdout)?);
         // Criterion's own lines come before the summary.
         let start = output.find(summary::INTRODUCTION).filter(|_| part.runs(CARGO_BENCH));
         let report = page::body(&output[start.unwrap_or(0)..], &scratch.path().to_string_lossy());

@@ -123,7 +123,7 @@ pub(crate) trait Recipe {
 /// What a command prints on both streams, if it succeeds.
 pub(crate) fn printed(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    Some(String::from_utf8_lossy_owned([output.stdout, output.stderr].concat()))
 }
 
 /// The first version number that a command prints.
