@@ -295,7 +295,7 @@ impl SeedList {
     pub(crate) fn is_plausible(&self) -> bool {
         (1..=SEEDS_MAX).contains(&self.names.len())
             && self.names.iter().all(SeedName::is_plausible)
-            && self.names.windows(2).all(|pair| pair[0] < pair[1])
+            && self.names.array_windows().all(|[a, b]| a < b)
     }
 }
 

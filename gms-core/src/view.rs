@@ -457,7 +457,7 @@ impl View {
     fn are_distinct<'a, K: Ord>(&'a self, key: impl Fn(&'a Member) -> K) -> bool {
         let mut keys: Vec<K> = self.members.iter().map(|m| key(&m.member)).collect();
         keys.sort_unstable();
-        keys.windows(2).all(|pair| pair[0] != pair[1])
+        keys.array_windows().all(|[a, b]| a != b)
     }
 }
 

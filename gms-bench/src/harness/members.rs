@@ -137,9 +137,9 @@ impl Members {
     fn drops(&self, observer: usize, subject: usize, since: u64) -> impl Iterator<Item = u64> {
         let subject = self.address(subject);
         let is_drop =
-            move |pair: &&[Line]| pair[0].members.contains(&subject) && !pair[1].members.contains(&subject);
-        let changes = self.history(observer).windows(2).filter(move |pair| pair[1].at >= since);
-        changes.filter(is_drop).map(|pair| pair[1].at)
+            move |[old, new]: &&[Line; 2]| old.members.contains(&subject) && !new.members.contains(&subject);
+        let changes = self.history(observer).array_windows().filter(move |[_, new]| new.at >= since);
+        changes.filter(is_drop).map(|[_, new]| new.at)
     }
 
     /// Counts the removals of `subject`. Many observers report the same one, so the most counts.

@@ -115,8 +115,9 @@ pub(super) fn suggest_quotes(mut error: clap::Error, args: &[OsString]) -> clap:
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(stray)) = error.get(ContextKind::InvalidArg)
         && !stray.starts_with('-')
-        && let Some(flag) =
-            FLAGS.into_iter().find(|flag| args.windows(3).any(|it| it[0] == *flag && it[2] == stray.as_str()))
+        && let Some(flag) = FLAGS
+            .into_iter()
+            .find(|flag| args.array_windows().any(|[a, _, c]| *a == *flag && *c == stray.as_str()))
     {
         let tip = format!("write the list of {flag} with commas and no spaces, or put it in quotes");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));

@@ -103,7 +103,7 @@ fn is_sum(rest: &str) -> bool {
     let words = Vec::from_iter(sum.split_whitespace());
     let is_in_operand = |c: char| is_in_name(c) || c == '$' || c == MASK;
     let has_argument =
-        words.windows(2).any(|pair| pair[0].ends_with(is_in_operand) && pair[1].starts_with(is_in_operand));
+        words.array_windows().any(|[a, b]| a.ends_with(is_in_operand) && b.starts_with(is_in_operand));
     let has_path = sum.contains(">/") || words.iter().any(|word| word.len() > 1 && word.starts_with('/'));
     let has_operator = sum.contains(['<', '>', '=', '+', '%', '$', '!']) || sum.ends_with("--");
     let is_spaced_name = words.len() == 1 && sum.starts_with(' ');

@@ -169,6 +169,6 @@ proptest! {
         steps.into_iter().for_each(|step| cluster.take(step));
         cluster.come_to_rest();
         prop_assert_eq!(cluster.decided.len(), proposers, "everybody decides in the end");
-        prop_assert!(cluster.decided.windows(2).all(|pair| pair[0] == pair[1]), "{:?}", cluster.decided);
+        prop_assert!(cluster.decided.array_windows().all(|[a, b]| a == b), "{:?}", cluster.decided);
     }
 }

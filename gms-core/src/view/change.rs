@@ -311,7 +311,7 @@ fn first_clash<'a, K: Ord>(
     let mut keys: Vec<(K, usize)> =
         joiners.iter().enumerate().map(|(position, m)| (key(m), position)).collect();
     keys.sort_unstable();
-    let among_joiners = keys.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[1].1);
+    let among_joiners = keys.array_windows().filter(|[a, b]| a.0 == b.0).map(|[_, b]| b.1);
     let with_kept = kept.iter().filter_map(|m| {
         let key = key(m);
         let at = keys.partition_point(|(other, _)| *other < key);

@@ -33,7 +33,7 @@ fn a_scheduled_job_runs_once_each_time() {
     let first = runs[1].1;
     jobs.signal(first, Signal::KILL);
     runs.extend((0..4).map(|_| next()));
-    assert!(runs.windows(2).all(|pair| pair[0].0 < pair[1].0), "a time came twice: {runs:?}");
+    assert!(runs.array_windows().all(|[a, b]| a.0 < b.0), "a time came twice: {runs:?}");
     assert_ne!(runs[5].1, first);
 }
 

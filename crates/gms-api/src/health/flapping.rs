@@ -83,8 +83,8 @@ pub(crate) fn members<'a>(view: &View, history: &'a History, now_ms: u64) -> BTr
     let mut found = BTreeMap::new();
     for (name, mut gaps) in failures {
         gaps.sort_by_key(|gap| gap.began);
-        let is_flap = |pair: &&[Gap]| pair[1].began.saturating_sub(pair[0].last_news()) < window;
-        let count = 1 + gaps.windows(2).rev().take_while(is_flap).count();
+        let is_flap = |[before, gap]: &&[Gap; 2]| gap.began.saturating_sub(before.last_news()) < window;
+        let count = 1 + gaps.array_windows().rev().take_while(is_flap).count();
         if count >= FAILURES_MIN {
             found.insert(name, Series { count, last: gaps[gaps.len() - 1] });
         }

@@ -141,7 +141,7 @@ impl Observer for ViewsGoOn {
             StepKind::SentFrame { frame, .. } => {
                 let FrameBody::Install(Installation::Changes(changes)) = &frame.body else { return Ok(()) };
                 let wrong = changes.iter().find(|decided| decided.change.digest() != decided.digest);
-                let broken = changes.windows(2).any(|pair| !links_to(&pair[0], &pair[1]));
+                let broken = changes.array_windows().any(|[a, b]| !links_to(a, b));
                 match wrong {
                     Some(decided) => {
                         Err(format!("view {} is sent with a wrong digest", decided.change.makes()))

@@ -310,7 +310,7 @@ impl Serialize for Row {
 
 /// Formats hosts as a range if they are consecutive and numerous enough, and otherwise as a list.
 fn hosts_text(hosts: &[Host]) -> Value {
-    let follow = hosts.windows(2).all(|pair| pair[0] + 1 == pair[1]);
+    let follow = hosts.array_windows().all(|[a, b]| a + 1 == *b);
     match hosts {
         [first, .., last] if follow && hosts.len() >= RANGE_MIN => format!("{first}-{last}").into(),
         _ => hosts.iter().map(|host| i64::try_from(*host).unwrap_or(i64::MAX)).collect::<Vec<_>>().into(),

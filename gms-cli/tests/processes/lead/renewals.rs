@@ -59,7 +59,7 @@ fn one_request_renews_a_crontab_even_while_its_output_hangs() {
     assert!(!requests.iter().any(|(_, request)| request.contains("/renew HTTP")));
     let renewals: Vec<_> =
         requests.iter().filter(|(_, request)| request.contains("/renewals HTTP")).collect();
-    assert!(renewals.windows(2).any(|pair| pair[0].0 == pair[1].0), "no connection was kept");
+    assert!(renewals.array_windows().any(|[a, b]| a.0 == b.0), "no connection was kept");
 }
 
 #[test]

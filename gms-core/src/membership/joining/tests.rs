@@ -206,8 +206,7 @@ fn seeds_ask_more_often_than_others() {
                 rounds.push(next);
             }
         }
-        let waits: Vec<_> =
-            rounds.windows(2).skip(6).map(|pair| pair[1].since(pair[0]).as_millis()).collect();
+        let waits: Vec<_> = rounds.array_windows().skip(6).map(|[a, b]| b.since(*a).as_millis()).collect();
         assert!(waits.iter().all(|wait| between.contains(wait)), "m{me}: {waits:?}");
     }
 }

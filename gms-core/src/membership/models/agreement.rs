@@ -136,7 +136,7 @@ impl Model for Agreement {
                 let is_decided = |view: &View| {
                     world.decisions.iter().any(|d| d.makes.0 == view.number() && d.digest == view.digest())
                 };
-                world.decisions.windows(2).all(|pair| agree(&pair[0], &pair[1]))
+                world.decisions.array_windows().all(|[a, b]| agree(a, b))
                     && world.voters().all(|v| v.view.number() <= FIRST_VIEW || is_decided(&v.view))
             }),
             Property::always(LINKED, |model: &Self, world: &World| {

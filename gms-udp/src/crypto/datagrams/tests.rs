@@ -257,8 +257,8 @@ fn a_cluster_changes_its_key_in_three_steps() {
     for (old, new) in [(1, 2), (0, 1), (1, 0)] {
         let steps = [[old, 0xff], [old, new], [new, old], [new, 0xff]];
         let keys = |step: [u8; 2]| step.into_iter().filter(|key| *key != 0xff).collect::<Vec<_>>();
-        for pair in steps.windows(2) {
-            let (mut before, mut after) = (with_keys(&keys(pair[0])), with_keys(&keys(pair[1])));
+        for pair @ &[first, second] in steps.array_windows() {
+            let (mut before, mut after) = (with_keys(&keys(first)), with_keys(&keys(second)));
             assert_eq!(deliver(&mut before, &mut after, "one").0, "one", "{old} to {new}: {pair:?}");
             assert_eq!(deliver(&mut after, &mut before, "two").0, "two", "{old} to {new}: {pair:?}");
         }

@@ -167,7 +167,7 @@ impl World {
             (Situation::HeldJob, has_held_job),
             (Situation::RetriedRun, run.failures > 0),
             (Situation::ManualRun, run.is_manual),
-            (Situation::UnequalFiles, files.windows(2).any(|pair| pair[0] != pair[1])),
+            (Situation::UnequalFiles, files.array_windows().any(|[a, b]| a != b)),
             (Situation::UnequalDisks, disks.len() > 1),
         ] {
             if applies {

@@ -270,8 +270,8 @@ fn lost_from_sight(cluster: &Members, observers: &[usize], living: &[usize], beg
     let mut lost = Vec::new();
     for observer in observers {
         let history = cluster.history(*observer);
-        for pair in history.windows(2).filter(|pair| pair[1].at >= begun) {
-            let (before, after) = (&pair[0].members, &pair[1].members);
+        for [old, new] in history.array_windows().filter(|[_, new]| new.at >= begun) {
+            let (before, after) = (&old.members, &new.members);
             let gone = before.iter().filter(|address| !after.contains(address));
             let gone = gone.filter_map(|address| cluster.place(*address));
             lost.extend(gone.filter(|place| place != observer && living.contains(place)));

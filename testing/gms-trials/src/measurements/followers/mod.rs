@@ -82,9 +82,9 @@ type Span = (u64, u64);
 /// Returns the delay of each heartbeat within `spans`, in milliseconds. A heartbeat is due one
 /// interval after the previous one.
 fn delays(arrivals: &[u64], spans: &[Span]) -> Vec<f64> {
-    let is_within = |pair: &&[u64]| spans.iter().any(|(from, to)| *from <= pair[0] && pair[1] <= *to);
-    let late = |pair: &[u64]| (pair[1] - pair[0]).saturating_sub(nanos(INTERVAL)) as f64 / 1e6;
-    arrivals.windows(2).filter(is_within).map(late).collect()
+    let is_within = |[last, next]: &&[u64; 2]| spans.iter().any(|(from, to)| from <= last && next <= to);
+    let late = |[last, next]: &[u64; 2]| (next - last).saturating_sub(nanos(INTERVAL)) as f64 / 1e6;
+    arrivals.array_windows().filter(is_within).map(late).collect()
 }
 
 fn row(followers: &str, delays: &[f64]) -> Result<String, Failure> {

@@ -38,7 +38,7 @@ impl Programs {
 
     /// Whether any two programs worked at once.
     pub(super) fn overlap(&self) -> bool {
-        self.0.windows(2).any(|pair| pair[0].last > pair[1].first)
+        self.0.array_windows().any(|[a, b]| a.last > b.first)
     }
 
     /// Returns the first program that started on another host after a fault at `place`. The flag
