@@ -34,7 +34,6 @@ mod tests {
         assert_matches!(read(&std::env::temp_dir()), Err(TlsFault::Unreadable(_)));
     }
 
-    #[cfg(unix)]
     #[test]
     fn what_may_block_its_reader_is_refused_and_links_are_followed() {
         let dir = tempfile::tempdir().unwrap();

@@ -5,7 +5,6 @@
 //! closes when the peer crashes.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
-#[cfg(unix)]
 use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -65,7 +64,6 @@ pub struct QuicTransport {
     pub(crate) shared: Arc<Shared>,
     endpoint: Endpoint,
     certificates: Certificates,
-    #[cfg(unix)]
     spare_sockets: Vec<std::os::fd::OwnedFd>,
 }
 
@@ -82,7 +80,6 @@ pub struct QuicBuilder {
     advertise: Option<Endpoint>,
     limits: Limits,
     sharing: Sharing,
-    #[cfg(unix)]
     spare_sockets: bool,
 }
 
@@ -165,7 +162,6 @@ impl QuicBuilder {
     ///
     /// `share` runs on the transport's thread and must not block. If it fails, the peer won't take
     /// the close as proof of a crash, so a takeover is slower.
-    #[cfg(unix)]
     #[must_use]
     pub fn share_watches(
         mut self,
@@ -177,7 +173,6 @@ impl QuicBuilder {
 
     /// Sets whether to keep copies of the sockets for [`QuicTransport::take_spare_sockets`].
     /// Defaults to `false`.
-    #[cfg(unix)]
     #[must_use]
     pub fn spare_sockets(mut self, spare: bool) -> Self {
         self.spare_sockets = spare;
@@ -228,7 +223,6 @@ impl QuicBuilder {
         let mut limits = self.limits;
         limits.dial_wait = limits.dial_wait.min(self.member_timeout / DIAL_WAIT_SHARE);
         let endpoint = self.advertise.unwrap_or_else(|| Endpoint::single(bound));
-        #[cfg(unix)]
         let spare_sockets = if self.spare_sockets {
             let tcp = listener.as_ref().map(AsFd::as_fd);
             let sockets = std::iter::once(socket.as_fd()).chain(tcp);
@@ -251,13 +245,7 @@ impl QuicBuilder {
         let shared = event_loop::start(startup).map_err(|error| BindError::Thread(error.to_string()))?;
         let certificates =
             Certificates::new(Arc::clone(&shared), self.identity, self.cluster, idle, contents);
-        let transport = QuicTransport {
-            shared,
-            endpoint,
-            certificates,
-            #[cfg(unix)]
-            spare_sockets,
-        };
+        let transport = QuicTransport { shared, endpoint, certificates, spare_sockets };
         transport.certificates.follow_files().map_err(|error| BindError::Thread(error.to_string()))?;
         Ok(transport)
     }
@@ -302,7 +290,6 @@ impl QuicTransport {
             advertise: None,
             limits: Limits::default(),
             sharing: Sharing::default(),
-            #[cfg(unix)]
             spare_sockets: false,
         }
     }
@@ -311,7 +298,6 @@ impl QuicTransport {
     ///
     /// While any process holds them, the port stays open and peers don't judge this member dead.
     /// The list is empty without [`QuicBuilder::spare_sockets`], and after the first call.
-    #[cfg(unix)]
     pub fn take_spare_sockets(&mut self) -> Vec<std::os::fd::OwnedFd> {
         std::mem::take(&mut self.spare_sockets)
     }

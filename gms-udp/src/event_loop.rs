@@ -30,7 +30,6 @@ use crate::shared::{Command, Shared};
 use crate::socket::Sockets;
 use crate::streams::Streams;
 
-#[cfg(unix)]
 mod task;
 
 const WAKER: Token = Token(0);

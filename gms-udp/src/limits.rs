@@ -18,7 +18,6 @@ pub(crate) const DATAGRAMS_PER_ITERATION: usize = 256;
 /// Iterations before the loop yields to the protocol on a shared thread. After a stall, the loop
 /// must read the waiting heartbeats first, or the protocol would take their senders for silent.
 /// This covers 2 s of heartbeats from a thousand members. A flood delays the protocol by 2 ms.
-#[cfg(unix)]
 pub(crate) const ITERATIONS_IN_A_ROW: usize = 8;
 
 /// ICMP errors read per iteration. Losing 128 members at once takes two iterations.

@@ -267,7 +267,6 @@ impl Shared {
     }
 
     /// Asks the transport's thread to exit and return the loop, so that a member can run it.
-    #[cfg(unix)]
     pub(crate) fn ask_for_loop(&self) {
         self.wanted.store(true, Ordering::Release);
         self.wake();

@@ -44,7 +44,6 @@ pub struct UdpTransport {
     /// The loop's initial thread. Joining it yields the loop, for a member to run on its own
     /// thread.
     thread: Mutex<Option<JoinHandle<Option<EventLoop>>>>,
-    #[cfg(unix)]
     spare_sockets: Vec<std::os::fd::OwnedFd>,
 }
 
@@ -59,14 +58,12 @@ pub struct UdpBuilder {
     insecure: bool,
     accounts: Accounts,
     sharing: Sharing,
-    #[cfg(unix)]
     spare_sockets: bool,
 }
 
 impl UdpBuilder {
     /// Sets whether to keep copies of the sockets for [`UdpTransport::take_spare_sockets`].
     /// Defaults to `false`.
-    #[cfg(unix)]
     #[must_use]
     pub fn spare_sockets(mut self, spare: bool) -> Self {
         self.spare_sockets = spare;
@@ -141,7 +138,6 @@ impl UdpBuilder {
     ///
     /// `share` runs on the member's thread and must not block. If it fails, the peer won't take the
     /// close as proof of a crash, so a takeover is slower.
-    #[cfg(unix)]
     #[must_use]
     pub fn share_watches(
         mut self,
@@ -183,7 +179,6 @@ impl UdpBuilder {
         let keyless = needs_guard.then(|| Keyless::new(sockets.addr, self.accounts)).transpose();
         let keyless = keyless.map_err(|why| BindError::unprotected(addr, why))?;
         let endpoint = self.advertise.unwrap_or_else(|| Endpoint::single(sockets.addr));
-        #[cfg(unix)]
         let spare_sockets = {
             let duplicate = || std::os::fd::AsFd::as_fd(&sockets.tcp).try_clone_to_owned();
             let spare = self.spare_sockets.then(duplicate).transpose();
@@ -196,13 +191,7 @@ impl UdpBuilder {
             .name("gms-udp".into())
             .spawn(move || event_loop.run())
             .map_err(|e| BindError::Loop(e.to_string()))?;
-        Ok(UdpTransport {
-            shared,
-            endpoint,
-            thread: Mutex::new(Some(thread)),
-            #[cfg(unix)]
-            spare_sockets,
-        })
+        Ok(UdpTransport { shared, endpoint, thread: Mutex::new(Some(thread)), spare_sockets })
     }
 }
 
@@ -229,7 +218,6 @@ impl UdpTransport {
             insecure: false,
             accounts: Accounts::default(),
             sharing: Sharing::default(),
-            #[cfg(unix)]
             spare_sockets: false,
         }
     }
@@ -243,7 +231,6 @@ impl UdpTransport {
     ///
     /// While any process holds them, the port stays open and peers don't judge this member dead.
     /// The list is empty without [`UdpBuilder::spare_sockets`], and after the first call.
-    #[cfg(unix)]
     pub fn take_spare_sockets(&mut self) -> Vec<std::os::fd::OwnedFd> {
         std::mem::take(&mut self.spare_sockets)
     }
@@ -398,7 +385,6 @@ impl Transport for UdpTransport {
         }
     }
 
-    #[cfg(unix)]
     fn hand_over_io(&self) -> Option<std::pin::Pin<Box<dyn Future<Output = ()> + Send>>> {
         let thread = self.thread.lock().ok()?.take()?;
         self.shared.ask_for_loop();

@@ -77,7 +77,6 @@ pub trait Kind: Send + Sync {
     }
 
     /// Opens one that passes accepted watch connections to `share`. Default: it can't.
-    #[cfg(unix)]
     async fn open_sharing(&self, _share: proof_of_death::Share) -> Option<Self::Transport> {
         None
     }

@@ -10,7 +10,6 @@ use crate::victim::{MEMBER, victim_for};
 use crate::{Kind, proxy};
 
 /// What [`Kind::open_sharing`] must call with each accepted watch connection.
-#[cfg(unix)]
 pub type Share = Box<dyn Fn(std::os::fd::BorrowedFd<'_>) -> std::io::Result<()> + Send + Sync>;
 
 const NO_PROOF: &str = "Kind::proves_deaths is false";
@@ -68,29 +67,24 @@ pub async fn proxy_dies(kind: &impl Kind) {
 /// A connection is shared before the handshake ends, and proves nothing if sharing fails. A
 /// living transport that sheds it resets it, although a copy is open.
 pub async fn shared(kind: &impl Kind) {
-    #[cfg(not(unix))]
-    did_not_run("proof_of_death::shared", "it needs Unix");
-    #[cfg(unix)]
-    {
-        let (sender, copies) = std::sync::mpsc::channel();
-        let share: Share =
-            Box::new(move |fd| sender.send(fd.try_clone_to_owned()?).map_err(std::io::Error::other));
-        let Some(two) = kind.open_sharing(share).await else {
-            return did_not_run("proof_of_death::shared", "Kind::open_sharing returns none");
-        };
-        two.identify(MEMBER);
-        let one = kind.open().await;
-        let Some(watch) = receiving(&two, open(kind, &one, check_addr(&two), Ok(()))).await else {
-            return did_not_run("proof_of_death::shared", NO_PROOF);
-        };
-        let copy = std::net::TcpStream::from(copies.try_recv().unwrap());
-        // This sends nothing. The transport reads end of file, and sheds the connection.
-        copy.shutdown(std::net::Shutdown::Read).unwrap();
-        let report = receiving(&two, in_time(watch.ended())).await;
-        assert_eq!(report, WatchReport::unproved(WatchEnd::Broken, NoProof::Reset));
-        drop(copies);
-        receiving(&two, open(kind, &one, check_addr(&two), Err(NoProof::NotShared))).await;
-    }
+    let (sender, copies) = std::sync::mpsc::channel();
+    let share: Share =
+        Box::new(move |fd| sender.send(fd.try_clone_to_owned()?).map_err(std::io::Error::other));
+    let Some(two) = kind.open_sharing(share).await else {
+        return did_not_run("proof_of_death::shared", "Kind::open_sharing returns none");
+    };
+    two.identify(MEMBER);
+    let one = kind.open().await;
+    let Some(watch) = receiving(&two, open(kind, &one, check_addr(&two), Ok(()))).await else {
+        return did_not_run("proof_of_death::shared", NO_PROOF);
+    };
+    let copy = std::net::TcpStream::from(copies.try_recv().unwrap());
+    // This sends nothing. The transport reads end of file, and sheds the connection.
+    copy.shutdown(std::net::Shutdown::Read).unwrap();
+    let report = receiving(&two, in_time(watch.ended())).await;
+    assert_eq!(report, WatchReport::unproved(WatchEnd::Broken, NoProof::Reset));
+    drop(copies);
+    receiving(&two, open(kind, &one, check_addr(&two), Err(NoProof::NotShared))).await;
 }
 
 /// Runs `step` while `watched` receives, as a member always does.

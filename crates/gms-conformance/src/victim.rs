@@ -69,21 +69,17 @@ impl Victim {
         self.process.wait().unwrap();
         self.addr
     }
-}
 
-#[cfg(unix)]
-impl Victim {
-    /// Freezes the process with SIGSTOP. Returns `true`, because this platform supports that.
+    /// Freezes the process with SIGSTOP.
     ///
     /// # Panics
     ///
     /// If the process has exited.
-    pub fn stop(&self) -> bool {
+    pub fn stop(&self) {
         use nix::sys::wait::{WaitPidFlag, waitpid};
         self.signal(nix::sys::signal::Signal::SIGSTOP);
         // Its threads go on for a moment after the signal was sent.
         waitpid(self.id(), Some(WaitPidFlag::WUNTRACED)).unwrap();
-        true
     }
 
     /// Resumes the process after `stop`.
@@ -102,17 +98,6 @@ impl Victim {
     fn id(&self) -> nix::unistd::Pid {
         nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap())
     }
-}
-
-#[cfg(not(unix))]
-impl Victim {
-    /// Returns `false`, because this platform can't freeze a process.
-    pub fn stop(&self) -> bool {
-        false
-    }
-
-    /// Resumes the process after `stop`.
-    pub fn wake(&self) {}
 }
 
 impl Drop for Victim {

@@ -83,9 +83,7 @@ pub async fn silence(kind: &impl Kind) {
         end = &mut watch => panic!("{end:?} while the process lives"),
         reply = in_time(check) => assert_eq!(reply, ProbeReply::Answer(ANSWER.into())),
     }
-    if !victim.stop() {
-        return did_not_run("watches::silence", "this system can't stop a process");
-    }
+    victim.stop();
     one.send(&mut vec![datagram(victim.addr, "heartbeat")]).await.unwrap();
     let silent = async {
         for _ in 0..3 {

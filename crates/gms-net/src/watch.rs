@@ -127,7 +127,6 @@ pub struct Sharing(Option<Arc<AssertUnwindSafe<Box<ShareFn>>>>);
 
 impl Sharing {
     /// Calls `share` with each connection.
-    #[cfg(unix)]
     pub fn new(
         share: impl Fn(std::os::fd::BorrowedFd<'_>) -> io::Result<()> + Send + Sync + 'static,
     ) -> Self {

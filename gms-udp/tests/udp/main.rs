@@ -4,7 +4,6 @@
 
 mod conformance;
 mod datagrams;
-#[cfg(unix)]
 mod examples;
 mod frames;
 mod guides;
@@ -15,7 +14,6 @@ mod lifecycle;
 mod lost_syn;
 mod members;
 mod probes;
-#[cfg(unix)]
 #[path = "../../../crates/gms-conformance/tests/support/processes.rs"]
 mod processes;
 #[cfg(target_os = "linux")]

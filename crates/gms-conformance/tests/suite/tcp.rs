@@ -1,6 +1,5 @@
 //! The example `tcp`: its transport passes the suite, and its processes form a cluster.
 
-#![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 
 #[path = "../../examples/tcp/transport.rs"]

@@ -21,7 +21,6 @@ pub(in crate::runtime) enum Link {
 }
 
 /// Lists this host's addresses, in the kernel's order.
-#[cfg(unix)]
 pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
     use nix::net::if_::InterfaceFlags;
 
@@ -40,31 +39,14 @@ pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
     Ok(nix::ifaddrs::getifaddrs()?.filter_map(entry).collect())
 }
 
-#[cfg(not(unix))]
-pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
 /// Whether this host has that interface, even without an address. If the system does not tell, it may.
-#[cfg(unix)]
 pub(in crate::runtime) fn has_interface(name: &str) -> bool {
     nix::ifaddrs::getifaddrs().map_or(true, |mut all| all.any(|it| it.interface_name == name))
 }
 
-#[cfg(not(unix))]
-pub(in crate::runtime) fn has_interface(_name: &str) -> bool {
-    true
-}
-
 /// Whether the kernel knows that name. This is cheap even on a host with a thousand interfaces.
-#[cfg(unix)]
 pub(super) fn is_interface_name(name: &str) -> bool {
     nix::net::if_::if_nametoindex(name).is_ok()
-}
-
-#[cfg(not(unix))]
-pub(super) fn is_interface_name(_name: &str) -> bool {
-    false
 }
 
 /// Returns the addresses of this host's bridges for containers and virtual machines. Every host with
