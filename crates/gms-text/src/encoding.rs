@@ -1,31 +1,42 @@
 //! Undoes what editors do to text: byte order marks, UTF-16, line ends and indentation.
 
-use std::collections::VecDeque;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
+
+use encoding_rs::{Encoding, UTF_8};
+use encoding_rs_io::DecodeReaderBytes;
+use zeroize::Zeroizing;
 
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
-type ByteOrder = fn([u8; 2]) -> u16;
+/// The text in some bytes, with its line ends as they were.
+pub(crate) struct Decoded {
+    pub(crate) text: String,
+    /// UTF-8, unless a byte order mark names UTF-16. Windows PowerShell's `>` writes one.
+    pub(crate) encoding: &'static Encoding,
+    /// Whether U+FFFD stands for invalid bytes somewhere.
+    pub(crate) is_damaged: bool,
+}
 
-/// The byte order, if the text begins with a mark of UTF-16. Windows PowerShell's `>` writes one.
-pub(crate) fn utf16_order(bytes: &[u8]) -> Option<ByteOrder> {
-    match bytes {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
+impl Decoded {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        let mut decoder = UTF_8.new_decoder();
+        // The buffer of `Encoding::decode` may grow, which would leave a copy of a key behind.
+        let room = decoder.max_utf8_buffer_length(bytes.len()).expect("files have a limit");
+        let mut text = String::with_capacity(room);
+        let (_, _, is_damaged) = decoder.decode_to_string(bytes, &mut text, true);
+        Self { text, encoding: decoder.encoding(), is_damaged }
     }
 }
 
-/// Decodes UTF-8 or marked UTF-16, and ends lines with `\n`. Invalid bytes become U+FFFD.
+/// Decodes UTF-8 or marked UTF-16, and ends lines with `\n`. It erases every copy but the result.
 ///
-/// Valid UTF-8 is copied only into the result, so a caller can erase every copy of a secret.
+/// This is for formats whose comments may be in any encoding. Invalid bytes become U+FFFD, and the
+/// caller must refuse that outside a comment. For other formats, use [`read`](crate::read).
 pub fn decode(bytes: &[u8]) -> String {
-    let Some(order) = utf16_order(bytes) else { return normalize(&String::from_utf8_lossy(bytes)) };
-    let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(order).collect();
-    normalize(&String::from_utf16_lossy(&units))
+    normalize(&Zeroizing::new(Decoded::of(bytes).text))
 }
 
-fn normalize(text: &str) -> String {
+pub(crate) fn normalize(text: &str) -> String {
     let mut normal = String::with_capacity(text.len() + 1);
     for line in text.lines().flat_map(|line| line.split('\r')) {
         // Joining files with `cat` leaves their marks in the middle.
@@ -47,44 +58,9 @@ pub fn pem(bytes: &[u8]) -> String {
 
 /// Turns a stream of marked UTF-16 into UTF-8, and passes any other stream on.
 ///
-/// # Errors
-///
-/// Fails if the first read does.
-pub fn transcode<'a>(from: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
-    let mut from = BufReader::new(from);
-    Ok(match utf16_order(from.fill_buf()?) {
-        Some(order) => Box::new(BufReader::new(Utf16 { from, order, decoded: VecDeque::new() })),
-        None => Box::new(from),
-    })
-}
-
-struct Utf16<R> {
-    from: R,
-    order: ByteOrder,
-    /// The unread bytes of one character.
-    decoded: VecDeque<u8>,
-}
-
-impl<R: BufRead> Read for Utf16<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if !self.decoded.is_empty() {
-            return self.decoded.read(buffer);
-        }
-        let mut result = Ok(());
-        let units = std::iter::from_fn(|| {
-            let mut pair = [0; 2];
-            result = self.from.read_exact(&mut pair);
-            result.is_ok().then(|| (self.order)(pair))
-        });
-        let next = char::decode_utf16(units).next().map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER));
-        if let Some(c) = next {
-            self.decoded.extend(c.encode_utf8(&mut [0; 4]).bytes());
-        }
-        match result {
-            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
-            _ => self.decoded.read(buffer),
-        }
-    }
+/// Invalid bytes may become U+FFFD, so the caller must not use a line that has one.
+pub fn transcode(from: impl Read) -> impl BufRead {
+    BufReader::new(DecodeReaderBytes::new(from))
 }
 
 #[cfg(test)]
@@ -103,8 +79,13 @@ mod tests {
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
             let bytes: Vec<u8> = "\u{feff}é\r\n🦀".encode_utf16().flat_map(order).collect();
             assert_eq!(decode(&bytes), "é\n🦀");
-            assert_eq!(io::read_to_string(transcode(&bytes[..]).unwrap()).unwrap(), "\u{feff}é\r\n🦀");
+            assert_eq!(std::io::read_to_string(transcode(&bytes[..])).unwrap(), "é\r\n🦀");
         }
+    }
+
+    #[test]
+    fn half_a_unit_leaves_a_sign() {
+        assert_eq!(decode(b"\xff\xfea\0b"), "a\u{fffd}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::encoding::{decode, utf16_order};
+use crate::encoding::{Decoded, normalize};
 use crate::limits;
 use crate::permissions::explain;
 
@@ -89,23 +89,20 @@ pub fn open_plain(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Reads to the end, and [`decode`]s the text.
+/// Reads to the end, and decodes UTF-8 or marked UTF-16. Lines end with `\n`.
 ///
 /// # Errors
 ///
-/// As [`bytes_from`], or `InvalidData` for another encoding: a guess could change a name.
+/// As [`bytes_from`], or `InvalidData` for damage or another encoding: a guess could change a name.
 pub fn read_from(from: impl Read, bytes_max: u64) -> io::Result<String> {
-    let bytes = bytes_from(from, bytes_max)?;
-    let invalid = str::from_utf8(&bytes).err().filter(|_| utf16_order(&bytes).is_none());
-    let text = decode(&bytes);
-    // NUL bytes are the sign of UTF-16 without a mark, and of binary files.
-    match invalid.and_then(|_| text.find(char::REPLACEMENT_CHARACTER)).or_else(|| text.find('\0')) {
-        None => Ok(text),
-        Some(at) => {
-            let line = text[..at].matches('\n').count() + 1;
-            Err(io::Error::new(ErrorKind::InvalidData, format!("line {line} is not UTF-8 text")))
-        }
-    }
+    let Decoded { text, encoding, is_damaged } = Decoded::of(&bytes_from(from, bytes_max)?);
+    let text = normalize(&text);
+    // NUL is valid in both encodings, but no text has it.
+    let Some(at) = text.find(|c| c == '\0' || (is_damaged && c == char::REPLACEMENT_CHARACTER)) else {
+        return Ok(text);
+    };
+    let line = text[..at].matches('\n').count() + 1;
+    Err(io::Error::new(ErrorKind::InvalidData, format!("line {line} is not {} text", encoding.name())))
 }
 
 /// Reads to the end.
@@ -138,5 +135,18 @@ mod tests {
         for bytes in [&b"a\ncaf\xe9"[..], b"a\nb\0"] {
             assert_eq!(read_from(bytes, 1024).unwrap_err().to_string(), "line 2 is not UTF-8 text");
         }
+    }
+
+    #[test]
+    fn damaged_utf16_is_refused_with_the_line() {
+        // Half a surrogate pair, and half a unit.
+        for bytes in [&b"\xff\xfea\0\n\0\x3e\xd8b\0"[..], b"\xff\xfea\0\n\0b"] {
+            assert_eq!(read_from(bytes, 1024).unwrap_err().to_string(), "line 2 is not UTF-16LE text");
+        }
+    }
+
+    #[test]
+    fn a_replacement_character_is_no_damage() {
+        assert_eq!(read_from("a\u{fffd}".as_bytes(), 1024).unwrap(), "a\u{fffd}");
     }
 }

@@ -20,8 +20,10 @@ pub struct Lines<R> {
 pub struct Line {
     /// Its number, from 1.
     pub number: u64,
-    /// Its text with the line end, or `None` if it exceeds [`limits::LINE`].
+    /// Its text with the line end, or `None` if it is too long or not UTF-8.
     pub text: Option<String>,
+    /// Whether it exceeds [`limits::LINE`].
+    pub is_too_long: bool,
 }
 
 impl<R: BufRead> Lines<R> {
@@ -43,13 +45,14 @@ impl<R: BufRead> Lines<R> {
                 1..=limits::LINE => {}
                 _ => {
                     self.is_within_line = !bytes.ends_with(b"\n");
-                    return Ok(Some(Line { number: self.number, text: None }));
+                    return Ok(Some(Line { number: self.number, text: None, is_too_long: true }));
                 }
             }
-            let text = String::from_utf8_lossy(&bytes);
-            let text = text.trim_start_matches(BYTE_ORDER_MARK).trim_start();
-            if !text.is_empty() {
-                return Ok(Some(Line { number: self.number, text: Some(text.to_owned()) }));
+            let text = str::from_utf8(&bytes).ok();
+            let text = text.map(|text| text.trim_start_matches(BYTE_ORDER_MARK).trim_start());
+            if text != Some("") {
+                let text = text.map(str::to_owned);
+                return Ok(Some(Line { number: self.number, text, is_too_long: false }));
             }
         }
     }
@@ -97,6 +100,13 @@ impl fmt::Display for Skipped {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_damaged_line_has_no_text() {
+        let lines = Lines::new(&b"caf\xe9\nb"[..]).map(Result::unwrap);
+        let lines: Vec<_> = lines.map(|line| (line.text, line.is_too_long)).collect();
+        assert_eq!(lines, [(None, false), (Some("b".into()), false)]);
+    }
 
     #[test]
     fn a_long_line_loses_no_other() {

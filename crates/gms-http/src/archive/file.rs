@@ -74,7 +74,7 @@ fn read_one<T: DeserializeOwned>(path: &Path, take: &mut impl FnMut(T)) -> io::R
         match line.text.as_deref().map(serde_json::from_str) {
             Some(Ok(event)) => take(event),
             // This is some other file, which `Rolling` would rename and later delete.
-            None if line.number == 1 => {
+            None if line.is_too_long && line.number == 1 => {
                 let why = format!("line 1 is larger than {}", limits::display(limits::LINE));
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }

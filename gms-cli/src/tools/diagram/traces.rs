@@ -58,7 +58,7 @@ impl Traces {
     pub(super) fn read(files: &[PathBuf], chosen: Option<RangeInclusive<u64>>) -> Result<Self, Failure> {
         let mut traces = Self { chosen, ..Self::default() };
         for file in files {
-            let opened = gms_text::open(file).and_then(gms_text::transcode);
+            let opened = gms_text::open(file).map(gms_text::transcode);
             traces.add(file, opened.map_err(|error| unreadable(file, &error))?)?;
         }
         // A member that started again has a second file, maybe named first. Steps of one file keep their order.
@@ -89,10 +89,11 @@ impl Traces {
         let mut skipped = Skipped::default();
         for read in Lines::new(reader) {
             let read = read.map_err(|error| unreadable(file, &error))?;
-            let line = read.text.as_deref().and_then(parse).filter(is_plausible);
+            let text = read.text.as_deref().filter(|text| !text.contains(char::REPLACEMENT_CHARACTER));
+            let line = text.and_then(parse).filter(is_plausible);
             is_trace |= line.is_some();
             let looks_like_other_file =
-                !is_trace && (read.text.is_none() || skipped.count() == BAD_START_LINES_MAX);
+                !is_trace && (read.is_too_long || skipped.count() == BAD_START_LINES_MAX);
             let is_cut_off = read.text.as_ref().is_some_and(|text| !text.ends_with('\n'));
             match line {
                 None if looks_like_other_file => return Err(no_trace(file)),

@@ -136,6 +136,25 @@ fn pipes_and_long_comments_still_work() {
 }
 
 #[test]
+fn damage_changes_no_name() {
+    let folder = Folder::new();
+    // Half a surrogate pair stands for each `§`.
+    let damaged = |text: &str| -> Vec<u8> {
+        let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
+        units.map(|unit| if unit == 0xa7 { 0xd83e } else { unit }).flat_map(u16::to_le_bytes).collect()
+    };
+    folder.write("bad.toml", damaged("\nname = 'caf§'\n"));
+    folder.says("config show bad.toml", 2, "line 2 is not UTF-16LE text");
+
+    let trace = folder.read("a.jsonl").replacen("\"me\":\"", "\"me\":\"§", 1);
+    let latin1 = trace.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect();
+    for bytes in [damaged(&trace), latin1] {
+        folder.write("bad.jsonl", bytes);
+        folder.says("diagram bad.jsonl", 0, "skipped line 1, which is unreadable");
+    }
+}
+
+#[test]
 fn damaged_lines_are_reported_and_the_rest_kept() {
     let folder = Folder::new();
     let whole = folder.says("diagram a.jsonl", 0, "");
