@@ -43,8 +43,8 @@ pub fn excerpt(text: &str) -> String {
 
 /// Returns a name in the form in which it can be pasted at the end of a shell command.
 pub fn argument(name: &str) -> String {
-    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "-_./:@".contains(c));
-    let word = if is_plain { name.into() } else { format!("'{}'", name.replace('\'', r"'\''")) };
+    // No name has a NUL, which is all that can fail.
+    let word = shlex::try_quote(name).map_or_else(|_| escape(name).into_owned(), Cow::into_owned);
     if name.starts_with('-') { format!("-- {word}") } else { word }
 }
 
@@ -66,8 +66,8 @@ mod tests {
 
     #[test]
     fn a_name_is_one_argument() {
-        let names = ["web-1", "web 1", "it's", "-x"].map(argument);
-        assert_eq!(names, ["web-1", "'web 1'", r"'it'\''s'", "-- -x"]);
+        let names = ["web-1", "web 1", "it's", "-x", "$x", ""].map(argument);
+        assert_eq!(names, ["web-1", "'web 1'", "\"it's\"", "-- -x", "'$x'", "''"]);
     }
 
     #[test]
