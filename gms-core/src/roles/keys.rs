@@ -3,17 +3,13 @@
 use crate::member::Member;
 use crate::view::View;
 
-/// The CRC-32 polynomial, with its bits reversed.
-const POLYNOMIAL: u32 = 0xEDB8_8320;
-
 /// Returns the hash of a key. In a group of `count` shards, the key belongs to shard
 /// `hash % count`.
 ///
 /// The hash is the CRC-32 of zlib and gzip, so that clients in other languages can compute it. It
 /// will never change. It doesn't resist keys that were chosen to collide.
 pub fn key_hash(key: impl AsRef<[u8]>) -> u32 {
-    let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * POLYNOMIAL);
-    !key.as_ref().iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift))
+    crc32fast::hash(key.as_ref())
 }
 
 impl View {
@@ -42,11 +38,13 @@ mod tests {
     #[test]
     fn the_hash_never_changes() {
         let views = [12, 64].map(|count| Fixture::new(3, &tenants(count)).facts.view);
-        let vectors: [(&[u8], u32, [u16; 2]); 5] = [
+        let vectors: [(&[u8], u32, [u16; 2]); 6] = [
             (b"", 0, [0, 0]),
             (b"123456789", 3_421_780_262, [2, 38]),
             (b"acme", 96_778_814, [2, 62]),
             ("Zürich".as_bytes(), 3_540_756_798, [6, 62]),
+            // The library hashes long keys in another way.
+            (&[b'k'; 300], 3_176_628_713, [5, 41]),
             (&[0, 255, 128], 2_178_787_136, [8, 0]),
         ];
         for (key, hash, shards) in vectors {
