@@ -7,6 +7,8 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 use crate::runtime::address::interfaces::{HostAddress, host_addresses, route_to};
 use crate::runtime::address::lifetimes::Lifetimes;
 use crate::seeds::DEFAULT_PORT;
@@ -35,8 +37,7 @@ pub struct Network {
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Selector {
     Interface(String),
-    /// An address, and the length of its prefix in bits.
-    Subnet(IpAddr, u32),
+    Subnet(IpNet),
 }
 
 /// An error returned when a [`Network`] is malformed, or this host has no address on it.
@@ -147,9 +148,8 @@ impl Network {
 
 impl Selector {
     fn parse(text: &str) -> Option<Self> {
-        if let Some((ip, bits)) = text.split_once('/') {
-            let (ip, bits): (IpAddr, u32) = (ip.parse().ok()?, bits.parse().ok()?);
-            return (bits <= if ip.is_ipv4() { 32 } else { 128 }).then_some(Self::Subnet(ip, bits));
+        if let Ok(subnet) = text.parse() {
+            return Some(Self::Subnet(subnet));
         }
         // The kernel allows more, but then a mistyped address would pass for a name.
         let is_name = text.len() <= NAME_BYTES_MAX
@@ -160,15 +160,9 @@ impl Selector {
     }
 
     fn contains(&self, interface: &str, ip: IpAddr) -> bool {
-        match (self, ip) {
-            (Self::Interface(name), _) => interface == name,
-            (Self::Subnet(IpAddr::V4(net), bits), IpAddr::V4(ip)) => {
-                (net.to_bits() ^ ip.to_bits()).leading_zeros() >= *bits
-            }
-            (Self::Subnet(IpAddr::V6(net), bits), IpAddr::V6(ip)) => {
-                (net.to_bits() ^ ip.to_bits()).leading_zeros() >= *bits
-            }
-            (Self::Subnet(..), _) => false,
+        match self {
+            Self::Interface(name) => interface == name,
+            Self::Subnet(subnet) => subnet.contains(&ip),
         }
     }
 }
@@ -195,7 +189,7 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Interface(name) => f.write_str(name),
-            Self::Subnet(ip, bits) => write!(f, "{ip}/{bits}"),
+            Self::Subnet(subnet) => write!(f, "{subnet}"),
         }
     }
 }
@@ -254,6 +248,7 @@ mod tests {
         assert_eq!(best("eth1", &["10.0.0.2:1"]), "10.0.0.2", "it is listed");
         assert_eq!(best("eth1", &["[fd00::2]:1", "127.0.1.1:1"]), "fd00::1", "the seeds have only IPv6");
         assert_eq!(best("10.0.1.0/24", &["10.0.0.2:1"]), "10.0.1.1");
+        assert_eq!(best("10.0.1.77/24", &[]), "10.0.1.1", "the host's bits don't count");
         assert_eq!(best("0.0.0.0/0", &[]), "10.0.0.9");
         assert_eq!(best("fd00::/8", &[]), "fd00::1");
         assert!(best("eth2:1", &[]).starts_with("this host has no address on eth2: "));
