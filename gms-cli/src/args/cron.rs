@@ -130,13 +130,13 @@ pub(crate) struct JobOptions {
     #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) stop_timeout: Option<Duration>,
     /// Don't repeat a run that a failure or a stop of its host cut short
-    #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, visible_alias = "no-rerun", env = "GMS_NO_RETRY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) no_retry: Option<bool>,
     /// When gms is stopped, give a run this long to finish before it gets SIGTERM [default: 0s]
     #[arg(long, env = "GMS_FINISH_TIMEOUT", value_name = "TIME", value_parser = values::duration, hide_short_help = true)]
     pub(crate) finish_timeout: Option<Duration>,
     /// Count a run as done if it exits with 0 after SIGTERM
-    #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, env = "GMS_TRUST_EXIT_CODE", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) trust_exit_code: Option<bool>,
     /// Exit codes that count as 0, such as 1,24
     #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
@@ -144,7 +144,7 @@ pub(crate) struct JobOptions {
     /// Wait for the processes that the program leaves in the background [default: true]
     ///
     /// With false, gms kills them after --stop-timeout, and the run has failed.
-    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) wait_for_background: Option<bool>,
     /// A free job goes to the host with the highest priority [default: 0]
     #[arg(long, env = "GMS_PRIORITY", value_name = "N", allow_negative_numbers = true)]

@@ -54,7 +54,7 @@ pub(crate) struct ScheduleArgs {
     /// Wait for the processes that the program leaves in the background [default: true with --schedule]
     ///
     /// Otherwise gms kills them, and the program has failed. Those of a scheduled run get --stop-timeout first.
-    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) wait_for_background: Option<bool>,
 }
 

@@ -137,7 +137,8 @@ pub(crate) struct RunArgs {
         long,
         env = "GMS_REALTIME",
         value_name = "BOOL",
-        value_parser = values::switch,
+        value_parser = BoolishValueParser::new(),
+        hide_possible_values = true,
         num_args = 0..=1,
         default_missing_value = "true",
         hide_short_help = true
@@ -323,7 +324,7 @@ pub(crate) struct MemberArgs {
     ///
     /// Needs `--state-dir`, and counts once a majority of the voters has it. Runs then wait while a
     /// majority can't write.
-    #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = values::boolean, hide_short_help = true)]
+    #[arg(long, env = "GMS_DURABLE_SCHEDULES", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) durable_schedules: Option<bool>,
 }
 

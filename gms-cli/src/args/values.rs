@@ -29,15 +29,6 @@ pub(crate) fn some_time(text: &str) -> Result<Duration, String> {
     if time < Duration::from_millis(1) { Err("choose at least 1ms".into()) } else { Ok(time) }
 }
 
-/// Parses the value of a flag that is on or off.
-pub(crate) fn boolean(text: &str) -> Result<bool, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "y" | "t" | "1" => Ok(true),
-        "false" | "no" | "off" | "n" | "f" | "0" => Ok(false),
-        _ => Err("write true or false".into()),
-    }
-}
-
 /// A duration, or `None` for a feature that is off. The alias keeps clap from unwrapping the option.
 pub(crate) type OrOff = Option<Duration>;
 
@@ -63,8 +54,10 @@ pub(super) fn dns_lag(text: &str) -> Result<Duration, String> {
 
 /// Refuses a word for a switch as the name of a file that `gms` creates.
 pub(super) fn new_file(path: PathBuf) -> Result<PathBuf, String> {
+    let is_switch =
+        |word: &str| ["true", "yes", "on", "1", "0"].iter().any(|it| word.eq_ignore_ascii_case(it));
     match path.to_str() {
-        Some(word) if is_off(word) || switch(word).is_ok() => {
+        Some(word) if is_off(word) || is_switch(word) => {
             Err(format!("it takes a path, and is no switch: leave the setting out, or write ./{word}"))
         }
         _ => Ok(path),
@@ -358,15 +351,6 @@ fn http_address(text: &str) -> Result<String, String> {
     match port {
         Some(port) if port > 0 => Ok(bare.to_owned()),
         _ => Err(String::from("not an address: write HOST:PORT, such as 127.0.0.1:7780, or unix:PATH")),
-    }
-}
-
-/// A setting that is on or off.
-pub(super) fn switch(text: &str) -> Result<bool, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Ok(true),
-        "false" | "no" | "off" | "0" => Ok(false),
-        _ => Err("write true or false".to_owned()),
     }
 }
 
