@@ -75,20 +75,20 @@ mod system {
 
     /// Overwrites the arguments that the process list shows. `title` is cut or padded to their length.
     pub(crate) fn replace_arguments(title: &[u8]) -> io::Result<()> {
+        use procfs_core::FromRead as _;
+        use procfs_core::process::Stat;
+
         let (memory, stat) = as_owner_of_proc(|| {
             let memory = File::options().write(true).open("/proc/self/mem")?;
             Ok((memory, std::fs::read("/proc/self/stat")?))
         })?;
-        let stat = String::from_utf8_lossy(&stat);
-        // `arg_start` and `arg_end` are the fields 48 and 49 of proc_pid_stat(5). Field 3 follows the name.
-        let fields = stat.rsplit_once(") ").map_or_default(|(_, fields)| fields);
-        let address = |field: usize| fields.split(' ').nth(field - 3)?.parse::<usize>().ok();
-        let area = address(48).zip(address(49)).filter(|(start, end)| start < end);
+        let stat = Stat::from_read(stat.as_slice()).map_err(io::Error::other)?;
+        let area = stat.arg_start.zip(stat.arg_end).filter(|(start, end)| start < end);
         let (start, end) = area.ok_or(io::ErrorKind::Unsupported)?;
         let mut bytes = title.to_vec();
         // The last byte stays 0. Otherwise the kernel would go on reading in the environment.
-        bytes.resize(end - start - 1, 0);
-        memory.write_all_at(&bytes, start as u64)
+        bytes.resize((end - start - 1) as usize, 0);
+        memory.write_all_at(&bytes, start)
     }
 
     /// Only a dumpable process owns its files in `/proc`, and one with file capabilities is not dumpable.

@@ -280,7 +280,7 @@ impl Found {
                 Some(its)
                     if its.session != own.session || processes.iter().any(|leader| its.is_in(*leader)) =>
                 {
-                    its.group.try_into().ok().filter(|group| *group != 0).map(Target::Group)
+                    (its.group != 0).then_some(Target::Group(its.group))
                 }
                 _ => None,
             };

@@ -139,5 +139,5 @@ impl Caller {
 fn own_group(is_wanted: impl FnOnce(&Stat) -> bool) -> Option<i32> {
     // In a shared group, guardians can find the program only through `/proc`.
     let me = Stat::of(getpid()).filter(|me| is_wanted(me) && me.group != 0 && Children::look().is_ok())?;
-    me.group.try_into().ok()
+    Some(me.group)
 }

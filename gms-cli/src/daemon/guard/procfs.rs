@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use procfs_core::FromRead as _;
 use rustix::io::Errno;
 use rustix::process::{Pid, getpid, test_kill_process};
 
@@ -14,13 +15,13 @@ pub(super) struct Stat {
     /// outlives the process.
     pub(super) is_self_exe: bool,
     pub(super) is_suspended: bool,
-    parent: u64,
+    parent: i32,
     /// It reads 0 if the group began outside this container, where `getpgid` of `rustix` would panic.
-    pub(super) group: u64,
-    pub(super) session: u64,
+    pub(super) group: i32,
+    pub(super) session: i32,
     pub(super) has_terminal: bool,
     pub(super) is_in_foreground: bool,
-    threads: u64,
+    threads: i64,
     /// Hundredths of a second from the boot to its start.
     pub(super) started: u64,
 }
@@ -31,31 +32,24 @@ impl Stat {
     }
 
     fn read(file: &str) -> Option<Self> {
-        // The name may have any bytes.
-        let stat = fs::read(file).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        // After the name come: 0 state, 1 ppid, 2 pgrp, 3 session, 4 tty_nr, 5 tpgid, 17 num_threads, 19 starttime.
-        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let [parent, group, session, threads, started] =
-            [1, 2, 3, 17, 19].map(|place| fields.get(place)?.parse().ok());
-        let is_zombie = fields.first() == Some(&"Z");
-        let has_terminal = *fields.get(4)? != "0";
-        Some(Self {
-            is_zombie,
-            is_self_exe: stat.contains(" (exe) "),
-            is_suspended: fields.first() == Some(&"T"),
-            has_terminal,
-            is_in_foreground: fields.get(5) == fields.get(2),
-            parent: parent?,
-            group: group?,
-            session: session?,
-            threads: threads?,
-            started: started?,
+        let stat = procfs_core::process::Stat::from_file(file).ok()?;
+        // A process that is being reaped shows -1 as its group and session.
+        (stat.pgrp >= 0).then(|| Self {
+            is_zombie: stat.state == 'Z',
+            is_self_exe: stat.comm == "exe",
+            is_suspended: stat.state == 'T',
+            has_terminal: stat.tty_nr != 0,
+            is_in_foreground: stat.tpgid == stat.pgrp,
+            parent: stat.ppid,
+            group: stat.pgrp,
+            session: stat.session,
+            threads: stat.num_threads,
+            started: stat.starttime,
         })
     }
 
     pub(super) fn is_in(&self, group: Pid) -> bool {
-        self.group == u64::from(group.as_raw_pid().unsigned_abs())
+        self.group == group.as_raw_pid()
     }
 }
 
@@ -67,7 +61,7 @@ pub(super) fn numbers(status: &str, field: &str) -> Vec<u32> {
 
 /// The text of `proc_pid_status(5)`, or nothing.
 pub(super) fn status(pid: Pid) -> String {
-    // The name may have any bytes.
+    // The name may have any bytes, which the `Status` of procfs-core refuses.
     String::from_utf8_lossy_owned(fs::read(format!("/proc/{pid}/status")).unwrap_or_default())
 }
 
@@ -99,7 +93,7 @@ pub(super) enum Children {
     /// The kernel has a list for each thread.
     ByThread,
     /// The kernel was built without `CONFIG_PROC_CHILDREN`, so all processes were asked for their parent.
-    ByParent(BTreeMap<u64, Vec<Pid>>),
+    ByParent(BTreeMap<i32, Vec<Pid>>),
 }
 
 impl Children {
@@ -125,7 +119,7 @@ impl Children {
     /// The processes that `pid` has started or adopted. Ask once for each.
     pub(super) fn take(&mut self, pid: Pid) -> Vec<Pid> {
         match self {
-            Self::ByParent(all) => all.remove(&pid.as_raw_pid().unsigned_abs().into()).unwrap_or_default(),
+            Self::ByParent(all) => all.remove(&pid.as_raw_pid()).unwrap_or_default(),
             Self::ByThread => {
                 let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
                 let lists =

@@ -247,7 +247,7 @@ fn is_of_program(pid: Pid) -> Option<bool> {
         // The sentinel, which closes a dead member's sockets. It is the only child for which it can't wait.
         return Some(false);
     }
-    let group = Stat::of(pid).and_then(|stat| Pid::from_raw(stat.group.try_into().ok()?));
+    let group = Stat::of(pid).and_then(|stat| Pid::from_raw(stat.group));
     let is_hook = |hook: &Pid| *hook == pid || Some(*hook) == group;
     if awaited::started().iter().any(is_hook) {
         // A hook, or its orphan. Its environment is gone once it has ended, and hidden under `sudo`.
