@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 use std::sync::OnceLock;
 
-pub(crate) use gms_http::daemon::sync;
 use gms_text::{limits, permissions};
 use gms_udp::KeyRing;
 

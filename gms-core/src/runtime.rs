@@ -29,7 +29,6 @@ pub(crate) mod address;
 mod alarm;
 mod drain_file;
 mod driver;
-mod durable;
 mod effects;
 mod errors;
 mod handle;

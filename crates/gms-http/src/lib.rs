@@ -27,7 +27,6 @@ mod claims;
 mod connection;
 mod control;
 mod error;
-mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -62,7 +61,6 @@ pub mod daemon {
     pub use crate::app::{Extras, KeySource, Remarks};
     pub use crate::backlog::EventReader;
     pub use crate::control::hand_over;
-    pub use crate::files::sync;
     pub use crate::health::metrics;
     pub use crate::recorder::Recorder;
     pub use crate::runs::RunKeeper;

@@ -1,5 +1,5 @@
 //! Text from outside: files as editors save them, lists as people type them, and words that a
-//! terminal must not obey.
+//! terminal must not obey. It also writes files so that they survive a power cut.
 //!
 //! This crate serves the other GMS crates, and may change in any release.
 
@@ -7,6 +7,7 @@
 #[cfg(windows)]
 compile_error!("GMS does not run on Windows: build it in WSL 2, which `wsl --install` sets up");
 
+pub mod durable;
 mod encoding;
 mod escape;
 mod file;

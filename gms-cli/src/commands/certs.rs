@@ -132,7 +132,7 @@ fn create(file: &PathBuf, mode: u32, text: &str) -> Result<(), Failure> {
         .open(file)
         .and_then(|mut opened| {
             opened.write_all(text.as_bytes())?;
-            crate::files::sync(&opened, file)
+            gms_text::durable::sync(&opened, file)
         })
         .map_err(|error| unwritable(file, error))
 }

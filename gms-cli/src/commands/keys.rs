@@ -55,7 +55,7 @@ fn write(file: &Path, key: &str) -> Result<(), Failure> {
     let created = OpenOptions::new().write(true).create_new(true).mode(MODE).open(file);
     let written = created.map_err(|error| permissions::explain(file, error)).and_then(|mut opened| {
         writeln!(opened, "{key}")?;
-        crate::files::sync(&opened, file)
+        gms_text::durable::sync(&opened, file)
     });
     written.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => Failure::usage(format!(

@@ -16,12 +16,12 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use gms_text::durable;
 use tokio::sync::oneshot;
 
 use crate::engine::Setup;
 use crate::member::NamedService;
 use crate::member::services::{named_services, with_services};
-use crate::runtime::durable;
 
 const FILE: &str = "drains.gms";
 const HOST: &str = "host";

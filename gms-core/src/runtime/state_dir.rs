@@ -30,11 +30,11 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use gms_text::durable;
 use gms_text::permissions::{self, Access};
 
 use crate::clock;
 use crate::io::Update;
-use crate::runtime::durable;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::Memo;
@@ -256,7 +256,7 @@ impl StateDir {
                 let _ = fs::remove_file(old_lock);
             }
             self.is_foreign = strangers::set_aside(&format, |text| text.trim().parse::<u32>().is_ok())
-                .and_then(|()| durable::replace(&format, &format!("{FORMAT}\n")))
+                .and_then(|()| durable::replace(&format, format!("{FORMAT}\n")))
                 .is_err();
         }
         written.map_err(|why| report(Err(why))).is_ok()

@@ -131,7 +131,7 @@ impl Rolling {
             fs::rename(&self.path, older(&self.path))?;
             self.size = 0;
             if let Some(full) = self.file.take() {
-                crate::files::sync(&full, &older(&self.path))?;
+                gms_text::durable::sync(&full, &older(&self.path))?;
             }
         }
         let written = self.file()?.write(buffer)?;

@@ -9,7 +9,7 @@
 //! who leaves afterwards. For the same reason, only a new cluster's founders trust their file.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -193,20 +193,10 @@ struct LastLine {
     is_failing: bool,
 }
 
-impl LastLine {
-    fn replace(&self, line: &[u8]) -> io::Result<()> {
-        let draft = self.path.with_added_extension("new");
-        let mut file = File::create(&draft).map_err(|error| gms_text::permissions::explain(&draft, error))?;
-        file.write_all(line)?;
-        crate::files::sync(&file, &draft)?;
-        fs::rename(draft, &self.path)
-    }
-}
-
 impl Write for LastLine {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        let result =
-            self.replace(lines.split_inclusive(|byte| *byte == b'\n').next_back().unwrap_or_default());
+        let last = lines.split_inclusive(|byte| *byte == b'\n').next_back().unwrap_or_default();
+        let result = gms_text::durable::replace(&self.path, last);
         if let Err(error) = &result
             && !self.is_failing
         {

@@ -194,7 +194,7 @@ fn make_state_dir(args: &RunArgs) {
     // The first file to be opened there reports a failure.
     let _ = std::fs::create_dir_all(&dir);
     for folder in missing {
-        let _ = std::fs::File::open(folder).and_then(|opened| crate::files::sync(&opened, folder));
+        let _ = std::fs::File::open(folder).and_then(|opened| gms_text::durable::sync(&opened, folder));
     }
 }
 

@@ -12,8 +12,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
+use gms_text::durable;
+
 use crate::model::token::Token;
-use crate::runtime::durable;
 
 /// How many views are stored without headroom. It is less than the 1000 tokens that a new cluster
 /// skips.
@@ -91,7 +92,7 @@ fn read(path: &Path) -> io::Result<Token> {
 }
 
 fn write(path: &Path, token: Token) -> io::Result<()> {
-    durable::replace(path, &format!("{token}\n"))
+    durable::replace(path, format!("{token}\n"))
 }
 
 #[cfg(test)]

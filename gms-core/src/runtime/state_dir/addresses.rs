@@ -8,9 +8,10 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use gms_text::durable;
+
 use super::strangers;
 use crate::model::small_map::SmallMap;
-use crate::runtime::durable;
 use crate::seeds::SeedName;
 use crate::view::View;
 
@@ -35,7 +36,7 @@ impl LastAddresses {
             tracing::warn!(target: "gms::stored_seeds", "{} is damaged or another program's: move it away, or this member can't restart while DNS is silent", file.display());
         } else {
             // They are only hints, and the other writes report a failing disk.
-            let _ = durable::replace(file, &self.to_string());
+            let _ = durable::replace(file, self.to_string());
         }
     }
 

@@ -78,9 +78,10 @@ fn field<'a, T>(
 
 #[cfg(test)]
 mod tests {
+    use gms_text::durable::{SECTOR, overwrite_sector};
+
     use super::*;
     use crate::member::NAME_BYTES_MAX;
-    use crate::runtime::durable::{SECTOR, overwrite_sector};
     use crate::seeds::SEEDS_MAX;
     use crate::testing::seeds_of;
 

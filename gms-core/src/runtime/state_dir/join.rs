@@ -10,7 +10,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use crate::runtime::durable;
+use gms_text::durable;
+
 use crate::seeds::{SeedList, SeedName, names};
 
 use super::strangers;
@@ -37,7 +38,7 @@ pub(super) fn check(
     }
     // If this fails, the next start checks less. The other writes report a failing disk.
     let _ = strangers::set_aside(file, |text| parse(text).is_some())
-        .and_then(|()| durable::replace(file, &format!("join {join}\n")));
+        .and_then(|()| durable::replace(file, format!("join {join}\n")));
     Ok(())
 }
 

@@ -8,8 +8,9 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use gms_text::durable;
+
 use super::strangers;
-use crate::runtime::durable;
 use crate::seeds::SeedName;
 use crate::seeds::personal::Seat;
 

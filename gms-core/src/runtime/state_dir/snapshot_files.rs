@@ -14,8 +14,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use gms_text::durable;
+
 use crate::platform;
-use crate::runtime::durable;
 use crate::snapshot::Memo;
 use crate::view::decoded::SCHEDULES_MAX;
 use crate::wire::v3::JOB_ROW_BYTES_MAX;

@@ -1,23 +1,23 @@
-//! Writes that survive a power cut. They block, so the loop never calls them.
+//! Writes that survive a power cut. They block, so a member's loop must never call them.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use gms_text::permissions::explain;
+use crate::permissions::explain;
 
 /// How many bytes a disk writes either whole or not at all. Postgres's control file relies on it too.
-pub(super) const SECTOR: usize = 512;
+pub const SECTOR: usize = 512;
 
 /// Whether a write has failed for lack of space or inodes.
-pub(super) fn is_full(error: &io::Error) -> bool {
+pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Like [`replace`], but within the sector that the file already has, so it needs no free space.
 /// Blanks fill the sector. Fails unless both the old text and the new one fit.
-pub(super) fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
+pub fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
     let file = File::options().read(true).write(true).open(path)?;
     if text.len() > SECTOR {
         return Err(io::ErrorKind::FileTooLarge.into());
@@ -36,22 +36,29 @@ pub(super) fn overwrite_sector(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Replaces the file as a whole: after a crash it holds the old text or the new one.
-pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
-    let mut file = File::create(&temporary).map_err(|error| explain(temporary.as_ref(), error))?;
-    file.write_all(text.as_bytes())?;
+pub fn replace(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
+    let temporary = path.with_added_extension("new");
+    let mut file = File::create(&temporary).map_err(|error| explain(&temporary, error))?;
+    file.write_all(content.as_ref())?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
     sync_folder_of(path)
 }
 
+/// Waits until the content of `file` and its name `path` are on disk.
+pub fn sync(file: &File, path: &Path) -> io::Result<()> {
+    where_possible(file.sync_all()).and_then(|()| sync_folder_of(path))
+}
+
 /// Syncs the directory that contains `file`. Until then, a power cut can undo a rename.
-pub(super) fn sync_folder_of(file: &Path) -> io::Result<()> {
+pub fn sync_folder_of(file: &Path) -> io::Result<()> {
+    where_possible(File::open(file.with_file_name(".")).and_then(|folder| folder.sync_all()))
+}
+
+/// Some file systems can't sync, and a folder may be writable without being readable.
+fn where_possible(synced: io::Result<()>) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
-    match File::open(file.with_file_name(".")).and_then(|folder| folder.sync_all()) {
-        // Some file systems can't sync a folder, and a folder may be writable without being
-        // readable.
+    match synced {
         Err(error) if matches!(error.kind(), InvalidInput | Unsupported | PermissionDenied) => Ok(()),
         result => result,
     }
