@@ -22,4 +22,4 @@ pub use escape::{argument, escape, escape_lines, excerpt};
 pub use file::{bytes_from, create, is_rotated, open, open_plain, read, read_from, read_plain};
 pub use lines::{Line, Lines, Skipped};
 pub use list::{addresses, list};
-pub use time::{micros, millis};
+pub use time::{age, micros, millis};

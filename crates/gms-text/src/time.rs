@@ -20,6 +20,14 @@ pub fn millis(ms: u64) -> String {
     }
 }
 
+/// Formats the milliseconds since an event in whole units: `14 s`, `3 min`, `5 h`, `7 days`.
+pub fn age(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        _ => millis(ms),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
@@ -27,5 +35,11 @@ mod tests {
         let times = [180, 1_417, 27_717, 999_999, 16_054_000, 200_000_000].map(super::micros);
         assert_eq!(times, ["180 µs", "1.4 ms", "28 ms", "1.0 s", "16.1 s", "3 min"]);
         assert_eq!([7_199_000, 7_200_000, 604_800_000].map(super::millis), ["119 min", "2 h", "7 days"]);
+    }
+
+    #[test]
+    fn ages_have_whole_units() {
+        let ages = [999, 119_999, 120_000, 7_200_000, 172_800_000].map(super::age);
+        assert_eq!(ages, ["0 s", "119 s", "2 min", "2 h", "2 days"]);
     }
 }

@@ -233,7 +233,7 @@ pub(crate) fn missing_members(view: &View, history: &History, now_ms: u64, probl
     // A replica's name never returns, so its failure is only a note.
     if view.voters.is_none() {
         for (name, ago) in failed(view, history, now_ms) {
-            problems.push(missing_member(name, &format!("{} ago", age(ago))));
+            problems.push(missing_member(name, &format!("{} ago", gms_text::age(ago * 1000))));
         }
     }
 }
@@ -247,13 +247,9 @@ pub(super) fn failed<'a>(view: &View, history: &'a History, now_ms: u64) -> Vec<
 pub fn recent_removals(view: &View, history: &History, now_ms: u64) -> Vec<String> {
     let failed = failed(view, history, now_ms);
     let line = |&(name, ago): &(&str, u64)| {
-        format!("{name} was removed {} ago (gms why {})", age(ago), argument(name))
+        format!("{name} was removed {} ago (gms why {})", gms_text::age(ago * 1000), argument(name))
     };
     failed[failed.len().saturating_sub(NAMED_MAX)..].iter().map(line).collect()
-}
-
-fn age(seconds: u64) -> String {
-    if seconds < 60 { format!("{seconds} s") } else { format!("{} min", seconds / 60) }
 }
 
 /// The same as [`failed`] for those that were gone when this member joined again. No majority may have seen them fail.

@@ -324,14 +324,6 @@ impl Warning {
     }
 }
 
-/// A time in whole units: `14 s`, `3 min`, `5 h`.
-fn span(ms: u64) -> String {
-    match ms / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        _ => gms_text::millis(ms),
-    }
-}
-
 /// The port in `HOST:PORT`.
 fn port(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(_, port)| port)

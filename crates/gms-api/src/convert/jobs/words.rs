@@ -61,12 +61,7 @@ pub(super) fn host_with(
 
 /// How long ago something happened: `3 s ago`, `5 min ago`.
 pub(super) fn ago(then_ms: u64, now_ms: u64) -> String {
-    match now_ms.saturating_sub(then_ms) / 1000 {
-        seconds @ ..120 => format!("{seconds} s ago"),
-        seconds @ ..7200 => format!("{} min ago", seconds / 60),
-        seconds @ ..172_800 => format!("{} h ago", seconds / 3600),
-        seconds => format!("{} days ago", seconds / 86_400),
-    }
+    format!("{} ago", gms_text::age(now_ms.saturating_sub(then_ms)))
 }
 
 pub(super) fn outcome(outcome: Outcome) -> String {

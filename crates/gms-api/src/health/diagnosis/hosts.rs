@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::{Facts, Grouping, Words, port, span};
+use super::{Facts, Grouping, Words, port};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
 use crate::{AnswerKind, Seed, Verdict, View, Warning};
@@ -144,8 +144,11 @@ pub(super) fn vacant(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
 /// Explains a vacant seed whose voter has left as planned, unless a process answers there again.
 fn left(facts: &Facts<'_>, seed: &Seed) -> Option<Words> {
     let (name, at_ms) = facts.left_voters.get(&seed.name).filter(|_| !is_running(seed))?;
-    let summary =
-        format!("{name} ({}) left the cluster {} ago.", seed.name, span(facts.now_ms.saturating_sub(*at_ms)));
+    let summary = format!(
+        "{name} ({}) left the cluster {} ago.",
+        seed.name,
+        gms_text::age(facts.now_ms.saturating_sub(*at_ms))
+    );
     let mut details = Vec::new();
     if cluster::has_majority(facts.view) {
         details.push(format!("{name} is one of {} voters, so {}.", facts.view.quorum.seeds, margin(facts)));
@@ -359,13 +362,13 @@ pub(super) fn removal(facts: &Facts<'_>, name: &str) -> Option<String> {
     let who = facts.seed_of(name).map_or_else(|| name.into(), |seed| format!("{name} ({})", seed.name));
     Some(match past.changes.evidence(name) {
         Some(it) if it.verdict == Verdict::Gone => {
-            format!("{who} was removed {} ago, because its process ended.", span(ago))
+            format!("{who} was removed {} ago, because its process ended.", gms_text::age(ago))
         }
         Some(it) => format!(
             "{who} stopped answering {} ago, and was removed.",
-            span(ago.saturating_add(it.silent_for_ms))
+            gms_text::age(ago.saturating_add(it.silent_for_ms))
         ),
-        None => format!("{who} failed {} ago, and was removed.", span(ago)),
+        None => format!("{who} failed {} ago, and was removed.", gms_text::age(ago)),
     })
 }
 

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use gms_core::event::SeedAnswer;
 use gms_core::internal::{Mismatch, ReplicaSetup, Wait, bootstrap_advice, is_one_host};
 
-use super::{Facts, Grouping, Words, hosts, port, span};
+use super::{Facts, Grouping, Words, hosts, port};
 use crate::health::{cluster, replicas};
 use crate::values::some;
 use crate::{AnswerKind, Member, Seed, State, Warning};
@@ -92,7 +92,7 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     if !has_two_hosts || has_any_answer || !peers.iter().all(|it| is_silent(facts, it)) {
         return None;
     }
-    let silence = span(peers.iter().map(|it| it.silent_for_ms).min()?);
+    let silence = gms_text::age(peers.iter().map(|it| it.silent_for_ms).min()?);
     let jobs = if facts.roles.roles.is_empty() { "" } else { ", and it runs no jobs" };
     let port = port(&facts.member(&view.me)?.addr);
     let whom = if peers.len() < remote.count() {
@@ -197,7 +197,7 @@ fn evidence(facts: &Facts<'_>, seed: &Seed) -> String {
         } else if refuses(facts, seed) {
             format!("{name} ({addr}) refuses connections: its process has probably ended.")
         } else {
-            format!("{name} ({addr}) has been silent for {}.", span(*silent_for_ms))
+            format!("{name} ({addr}) has been silent for {}.", gms_text::age(*silent_for_ms))
         };
     }
     name.and_then(|name| hosts::removal(facts, name)).unwrap_or_else(|| answer(facts, seed))
