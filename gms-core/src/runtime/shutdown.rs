@@ -2,6 +2,7 @@
 //!
 //! The engine's [`Shutdown`] decides how long that takes. This module only does the waiting.
 
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use crate::engine::shutdown::Shutdown;
@@ -33,14 +34,17 @@ impl Gms {
     #[doc(alias = "shutdown")]
     pub async fn shut_down(&self, grace: Duration) -> StopReason {
         let lease = Lease::current(self.parts().0);
-        let cancel = CancelOnDrop(self);
+        // The others would otherwise list a replica as leaving for ever, and never let it vote again.
+        let cancel = DropGuard::new(self, |gms| {
+            gms.parts().1.send(Request::CancelShutdown);
+        });
         tokio::select! {
             () = self.drain_and_wait() => {}
             // All turns end with the lease, and no view may ever show that.
             () = lease.ended() => {}
             () = alarm::sleep(grace) => {}
         }
-        std::mem::forget(cancel);
+        DropGuard::dismiss(cancel);
         self.leave().await
     }
 
@@ -61,15 +65,5 @@ impl Gms {
                 () = alarm::sleep(RECHECK) => {}
             }
         }
-    }
-}
-
-/// Withdraws the announcement of a shutdown. The others would otherwise list a replica as leaving for
-/// ever, and never let it vote again.
-struct CancelOnDrop<'a>(&'a Gms);
-
-impl Drop for CancelOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.parts().1.send(Request::CancelShutdown);
     }
 }

@@ -5,6 +5,7 @@
 //! it, and only queues the line.
 
 use std::io;
+use std::mem::DropGuard;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -42,9 +43,11 @@ impl<F: Feed> Printer<F> {
             thread: OnceLock::new(),
             stand_in: Notify::new(),
         });
-        let (guard, runtime) = (PanicGuard(Arc::clone(&printer)), tokio::runtime::Handle::current());
+        // If the thread panics, the stand-in wakes. A poisoned lock then ends the process.
+        let guard = DropGuard::new(Arc::clone(&printer), |printer| printer.stand_in.notify_one());
+        let runtime = tokio::runtime::Handle::current();
         let thread = thread::Builder::new().name("gms-stdout".into()).spawn(move || {
-            let (printer, _entered) = (&guard.0, runtime.enter());
+            let (printer, _entered) = (&*guard, runtime.enter());
             loop {
                 printer.handle_events();
                 printer.is_writing.store(true, SeqCst);
@@ -107,15 +110,6 @@ impl<F> Wake for Printer<F> {
             Some(thread) if !self.is_writing.load(SeqCst) => thread.unpark(),
             _ => self.stand_in.notify_one(),
         }
-    }
-}
-
-/// Wakes the stand-in if the thread panics. A poisoned lock then ends the process.
-struct PanicGuard<F>(Arc<Printer<F>>);
-
-impl<F> Drop for PanicGuard<F> {
-    fn drop(&mut self) {
-        self.0.stand_in.notify_one();
     }
 }
 
