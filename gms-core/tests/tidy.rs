@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::vec::IntoIter;
 
 use gms_core::config::{AUTO_RECIPIENTS_VIEW_MAX, MEMBER_TIMEOUT_MAX, MEMBER_TIMEOUT_MIN, Timing};
 use proc_macro2::{Delimiter, LineColumn, Span, TokenStream, TokenTree};
@@ -68,9 +69,9 @@ fn the_pure_part_is_pure() {
     // A view decodes records and jobs, and makes one slice of a list, on first use. No caller can tell that from doing it at once.
     const LAZY: [&str; 3] =
         ["gms-core/src/view/decoded.rs", "gms-core/src/view/pages.rs", "gms-core/src/view/rows.rs"];
-    let impure = product_files()
-        .filter(|file| file.name.starts_with("gms-core/src/"))
-        .filter(|file| !is_outside_the_pure_part(&file.name))
+    // `planted.rs` has state only with the feature `planted`, and another rule looks who turns that on.
+    let edge = ["planted", "clock", "platform", "runtime", "transport"].map(in_core);
+    let impure = outside(inside(product_files(), &["gms-core/src"]), &edge)
         .flat_map(|file| code_hits(&file, &BANNED.concat()))
         .filter(|hit| !(LAZY.iter().any(|file| hit.starts_with(file)) && hit.ends_with("OnceLock")));
     expect_none("in the pure part of gms-core (time and chance are arguments; use Vec or BTreeMap)", impure);
@@ -84,8 +85,7 @@ fn planted_faults_are_used_and_never_shipped() {
     let names = list.lines().filter_map(|line| line.trim().strip_suffix(','));
     let names: Vec<&str> = names.filter(|name| name.chars().all(char::is_alphanumeric)).collect();
     assert!(names.len() > 30, "found only {names:?} in {PLANTED}");
-    let code: String = product_files()
-        .filter(|file| file.name.starts_with("gms-core/src/") && file.name != PLANTED)
+    let code: String = outside(inside(product_files(), &["gms-core/src"]), &[PLANTED])
         .map(|file| code_only(file.product()))
         .collect();
     let mut wrong = Vec::new();
@@ -95,7 +95,7 @@ fn planted_faults_are_used_and_never_shipped() {
             wrong.push(format!("{name}: no line of code begins with it"));
         }
     }
-    for file in text_files().filter(|file| file.name.ends_with("Cargo.toml")) {
+    for file in files_ending_in("Cargo.toml") {
         let shipped = file.text.split("[dev-dependencies]").next().unwrap_or_default();
         let is_core = file.name == "gms-core/Cargo.toml";
         let named = lines_with(&file.name, shipped, &["planted"]).into_iter();
@@ -108,16 +108,10 @@ fn planted_faults_are_used_and_never_shipped() {
 
 #[test]
 fn only_the_codec_sees_bytes_and_only_programs_see_json() {
-    let bincode = product_files()
-        .filter(|file| !["message/codec", "wire"].iter().any(|m| is_module(&file.name, "gms-core/src", m)))
+    let bincode = outside(product_files(), &["message/codec", "wire"].map(in_core))
         .flat_map(|file| code_hits(&file, &["bincode"]));
-    let json = product_files()
-        .filter(|file| {
-            !["crates/gms-api/", "crates/gms-http/", "gms-cli/", "gms-bench/", "testing/gms-trials/"]
-                .iter()
-                .any(|it| file.name.starts_with(it))
-        })
-        .flat_map(|file| code_hits(&file, &["serde_json"]));
+    let with_json = ["crates/gms-api", "crates/gms-http", "gms-cli", "gms-bench", "testing/gms-trials"];
+    let json = outside(product_files(), &with_json).flat_map(|file| code_hits(&file, &["serde_json"]));
     expect_none(
         "bincode outside `codec` and `wire`, or JSON outside the HTTP API and the programs",
         bincode.chain(json),
@@ -128,9 +122,7 @@ fn only_the_codec_sees_bytes_and_only_programs_see_json() {
 fn the_program_reads_json_through_types() {
     let mut found = Vec::new();
     // The writer of traces sets fields by name, and reads none.
-    let is_checked =
-        |file: &File| file.name.starts_with("gms-cli/src/") && !file.name.ends_with("trace/fields.rs");
-    for file in product_files().filter(is_checked) {
+    for file in outside(inside(product_files(), &["gms-cli/src"]), &["gms-cli/src/trace/fields.rs"]) {
         let text = file.product();
         let indexes = text
             .match_indices("[\"")
@@ -144,11 +136,8 @@ fn the_program_reads_json_through_types() {
 
 #[test]
 fn transports_and_the_driver_hold_no_rule_of_the_protocol() {
-    let ruled = product_files()
-        .filter(|file| {
-            let driver = file.name.starts_with("gms-core/src/runtime/driver");
-            driver || file.name == "gms-core/src/transport.rs" || is_transport_crate(&file.name)
-        })
+    let places = ["gms-core/src/runtime/driver", "gms-core/src/transport.rs", "gms-udp/src", "gms-quic/src"];
+    let ruled = inside(product_files(), &places)
         .flat_map(|file| lines_with(&file.name, &file.product().to_lowercase(), &["suspect", "coordinator"]));
     expect_none("these words belong to the protocol, not here", ruled);
 }
@@ -157,13 +146,9 @@ fn transports_and_the_driver_hold_no_rule_of_the_protocol() {
 fn rules_know_no_wire_version() {
     const TRICKS: &[&str] =
         &["WireVersion::", "WireVersion(", ".extensions", r"\0", "Id(0)", "Token(0)", "OtherChannel"];
-    let is_rule = |file: &File| {
-        ["clients", "health", "membership", "node", "roles"]
-            .iter()
-            .any(|it| is_module(&file.name, "gms-core/src", it))
-    };
+    let rules = ["clients", "health", "membership", "node", "roles"].map(in_core);
     let found =
-        product_files().filter(is_rule).flat_map(|file| lines_with(&file.name, file.product(), TRICKS));
+        inside(product_files(), &rules).flat_map(|file| lines_with(&file.name, file.product(), TRICKS));
     expect_none("keep wire versions and encodings in `wire` and `message`", found);
 }
 
@@ -178,7 +163,7 @@ fn each_rule_has_code_and_a_test() {
     let mut in_code = BTreeSet::new();
     let mut in_tests = BTreeSet::new();
     let mut faults = Vec::new();
-    for file in rust_files().filter(|file| file.name != SELF) {
+    for file in outside(rust_files(), &[SELF]) {
         for (number, line) in file.text.lines().enumerate() {
             let Some(marker) = line.trim_start().strip_prefix("//=") else { continue };
             let at = format!("{}:{}", file.name, number + 1);
@@ -263,11 +248,9 @@ fn the_documented_bounds_are_those_of_the_code() {
 #[test]
 fn the_documented_log_targets_are_those_of_the_code() {
     let mut logged: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for file in product_files() {
-        let name = file.name.split('/').next().unwrap_or_default().replace('-', "_");
-        if ["gms_cli", "gms_bench"].contains(&name.as_str()) {
-            continue;
-        }
+    for file in outside(product_files(), &["gms-cli", "gms-bench"]) {
+        let name =
+            file.name.split('/').find(|part| part.starts_with("gms-")).unwrap_or_default().replace('-', "_");
         for (level, rest) in
             file.product().split("tracing::").skip(1).filter_map(|part| part.split_once("!("))
         {
@@ -322,7 +305,7 @@ fn bincode_is_pinned_as_its_decision_says() {
 #[test]
 fn links_between_documents_lead_somewhere() {
     let mut broken = Vec::new();
-    for file in text_files().filter(|file| file.name.ends_with(".md")) {
+    for file in files_ending_in(".md") {
         let here = root().join(&file.name);
         for target in file.text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
             if target.contains("://") || target.contains(char::is_whitespace) {
@@ -342,7 +325,8 @@ fn links_between_documents_lead_somewhere() {
 #[test]
 fn the_index_lists_every_page() {
     let (guides, decisions) = (read("README.md"), read("docs/README.md"));
-    let pages = text_files().filter_map(|file| file.name.strip_prefix("docs/").map(String::from));
+    let pages =
+        inside(text_files(), &["docs"]).filter_map(|file| file.name.strip_prefix("docs/").map(String::from));
     let unlisted = pages
         .filter(|name| name.ends_with(".md") && name != "README.md" && !name.starts_with("benchmarks/"))
         .filter(|name| {
@@ -353,8 +337,7 @@ fn the_index_lists_every_page() {
 
 #[test]
 fn nothing_waits_to_be_filled_in() {
-    let waiting = text_files()
-        .filter(|file| file.name != SELF)
+    let waiting = outside(text_files(), &[SELF])
         .flat_map(|file| lines_with(&file.name, &file.text, &["<!-- PASTE", "TODO", "FIXME", "XXX"]));
     expect_none("to be filled in", waiting);
 }
@@ -362,7 +345,7 @@ fn nothing_waits_to_be_filled_in() {
 #[test]
 fn documents_named_in_code_exist() {
     let mut missing = Vec::new();
-    for file in text_files().filter(|file| !file.name.ends_with(".md")) {
+    for file in some(text_files().filter(|file| !file.name.ends_with(".md")), "code") {
         let words = file.text.split(|c: char| !is_identifier(c) && !"/.-".contains(c));
         let paths = words.map(|word| word.trim_matches(['.', '/']));
         let pages = paths.filter(|path| path.starts_with("docs/") && path.ends_with(".md"));
@@ -388,6 +371,12 @@ fn the_reader_of_functions_counts_their_lines() {
     let text = "fn a() {\n  if x {\n  }\n}\nimpl B {\n  fn b(\n  ) -> u8 {\n    1\n  }\n  fn c();\n  f: fn(u8),\n}\n";
     let seen = functions(tokens(text));
     assert_eq!(seen, [("a".into(), 1, 4), ("b".into(), 6, 4), ("c".into(), 10, 1)]);
+}
+
+#[test]
+#[should_panic = "no file belongs to gms-core/src/moved"]
+fn a_place_without_files_fails_its_rule() {
+    inside(product_files(), &["node", "moved"].map(in_core)).for_each(drop);
 }
 
 #[test]
@@ -419,6 +408,11 @@ impl File {
             .map(|part| part.strip_suffix(".rs").unwrap_or(part));
         let names = ["tests", "testing", "models", "benches", "examples"];
         parts.any(|part| names.contains(&part) || part.ends_with("_tests") || part.ends_with("_props"))
+    }
+
+    /// Whether it is the file `place`, or belongs to the folder or module of that name.
+    fn is_in(&self, place: &str) -> bool {
+        self.name.strip_prefix(place).is_some_and(|rest| matches!(rest, "" | ".rs") || rest.starts_with('/'))
     }
 
     /// Whether the line with this index from 0 is a test's.
@@ -465,30 +459,51 @@ fn collect_texts(folder: &Path, into: &mut Vec<PathBuf>) {
 }
 
 fn rust_files() -> impl Iterator<Item = File> {
-    text_files().filter(|file| file.name.ends_with(".rs"))
+    files_ending_in(".rs")
 }
 
 /// Sources that are not only tests.
 fn product_files() -> impl Iterator<Item = File> {
-    rust_files().filter(|file| !file.is_test())
+    some(rust_files().filter(|file| !file.is_test()), "the product")
 }
 
-/// Whether `name` is the module `module` of the folder `folder`, as a file or as a folder of its own.
-fn is_module(name: &str, folder: &str, module: &str) -> bool {
-    name == format!("{folder}/{module}.rs") || name.starts_with(&format!("{folder}/{module}/"))
+fn files_ending_in(ending: &str) -> IntoIter<File> {
+    some(text_files().filter(|file| file.name.ends_with(ending)), ending)
 }
 
-/// `planted.rs` keeps which faults a test planted, for its thread, and reads their names from the environment; that part of
-/// it exists with the feature `planted` only, and `planted_faults_are_used_and_never_shipped` looks who turns that on.
-fn is_outside_the_pure_part(name: &str) -> bool {
-    name == PLANTED
-        || ["clock", "platform", "runtime", "transport"]
-            .iter()
-            .any(|module| is_module(name, "gms-core/src", module))
+/// Fails for an empty selection. Otherwise a rule would pass in silence once its files have moved.
+fn some(files: impl Iterator<Item = File>, what: &str) -> IntoIter<File> {
+    let files = Vec::from_iter(files);
+    assert!(!files.is_empty(), "no file belongs to {what}: correct the rule's paths");
+    files.into_iter()
 }
 
-fn is_transport_crate(name: &str) -> bool {
-    name.starts_with("gms-udp/src/") || name.starts_with("gms-quic/src/")
+/// The files in any of the `places`.
+fn inside(files: impl Iterator<Item = File>, places: &[impl AsRef<str>]) -> IntoIter<File> {
+    some(partition(files, places).0.into_iter(), "an empty list of places")
+}
+
+/// The files in none of the `places`.
+fn outside(files: impl Iterator<Item = File>, places: &[impl AsRef<str>]) -> IntoIter<File> {
+    some(partition(files, places).1.into_iter(), "what the exceptions leave")
+}
+
+/// Separates the files in `places` from the others. Fails if any place has none.
+fn partition(files: impl Iterator<Item = File>, places: &[impl AsRef<str>]) -> (Vec<File>, Vec<File>) {
+    let places: Vec<&str> = places.iter().map(AsRef::as_ref).collect();
+    let (within, others): (Vec<_>, Vec<_>) =
+        files.partition(|file| places.iter().any(|place| file.is_in(place)));
+    for place in places {
+        assert!(
+            within.iter().any(|file| file.is_in(place)),
+            "no file belongs to {place}: correct the rule's paths"
+        );
+    }
+    (within, others)
+}
+
+fn in_core(module: &str) -> String {
+    format!("gms-core/src/{module}")
 }
 
 fn expect_none(what: &str, found: impl IntoIterator<Item = String>) {
