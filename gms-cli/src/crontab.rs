@@ -169,6 +169,14 @@ struct Reader<'a> {
     found: Crontab,
 }
 
+/// Only a plain comment may be in another encoding.
+fn refuse_damage(text: &str) -> Result<(), String> {
+    if text.contains([char::REPLACEMENT_CHARACTER, '\0']) {
+        return Err("it is not UTF-8 text: save the file as UTF-8".into());
+    }
+    Ok(())
+}
+
 impl Reader<'_> {
     fn read(&mut self, line: usize, text: &str) -> Result<(), String> {
         if text.trim().is_empty() {
@@ -182,9 +190,7 @@ impl Reader<'_> {
         if text.len() > LINE_BYTES_MAX {
             return Err(format!("it is longer than {}: put the command into a script", size(LINE_BYTES_MAX)));
         }
-        if text.contains([char::REPLACEMENT_CHARACTER, '\0']) {
-            return Err("it is not UTF-8 text: save the file as UTF-8".into());
-        }
+        refuse_damage(text)?;
         match variables::assignment(text)? {
             Some((name, value)) => self.assign(line, name, value),
             None => self.read_job(line, text),
@@ -220,7 +226,8 @@ impl Reader<'_> {
 
     fn read_comment(&mut self, line: usize, text: &str) -> Result<(), String> {
         if let Some(options) = comment::options_in(text) {
-            return self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options)).add(options);
+            let comment = self.comment.get_or_insert_with(|| Comment::new(line, &self.format.options));
+            return refuse_damage(options).and_then(|()| comment.add(options));
         }
         // The options of a job that is switched off must not pass to the next one.
         if let Some(comment) = self.comment.take_if(|_| times::begins(text)) {

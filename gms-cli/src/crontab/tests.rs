@@ -169,6 +169,7 @@ fn a_mistake_has_its_line_and_a_remedy() {
         ("\x1b[32m# note", 1, "colour code"),
         ("run this", 1, "no job and no variable"),
         ("# caf\u{fffd}\n@daily caf\u{fffd}", 2, "UTF-8"),
+        ("# gms: name=caf\u{fffd}\n@daily x", 1, "UTF-8"),
         ("# gms: nmae=a\n@daily x", 1, "no option \"nmae\""),
         ("# gms: run-timeout=30M\n@daily x", 1, "months"),
         ("# gms: name=\n@daily x", 1, "name=NAME"),
