@@ -24,6 +24,31 @@ fn next_three(schedule: &Schedule, after: &str, format: &str) -> String {
     slots.map(|slot| schedule.local(slot).strftime(format).to_string()).collect::<Vec<_>>().join(", ")
 }
 
+/// Hosts compare these texts, so no release may read or write them differently. They are why
+/// `humantime` stays: jiff refuses some, and has no fixed length for a month or a year.
+#[test]
+fn periods_mean_what_they_did_in_0_1_11() {
+    for (written, seconds, stored, is_read_by_jiff) in [
+        ("90s", 90, "1m 30s", true),
+        ("1.5h", 5400, "1h 30m", true),
+        ("2w", 14 * 86_400, "14days", true),
+        ("30s 1m", 90, "1m 30s", false),
+        ("1m 1m", 120, "2m", false),
+        ("1.5h 10m", 6000, "1h 40m", false),
+        ("1.5d", 36 * 3600, "1day 12h", false),
+        ("1month", 2_630_016, "1month", false),
+        ("1month 14days 13h 26m 24s", 45 * 86_400, "1month 14days 13h 26m 24s", false),
+        ("1y", 31_557_600, "1year", false),
+    ] {
+        let schedule = utc(&format!("@every {written}"));
+        assert!(matches!(schedule.expression, Expression::Every(it) if it.as_secs() == seconds), "{written}");
+        assert_eq!(schedule.text(), format!("@every {stored}"));
+        let days = jiff::SpanRelativeTo::days_are_24_hours();
+        let by_jiff = written.parse::<jiff::Span>().and_then(|span| span.to_duration(days));
+        assert_eq!(by_jiff.is_ok(), is_read_by_jiff, "{written}: {by_jiff:?}");
+    }
+}
+
 #[test]
 fn days_mean_what_crontab_says() {
     for (texts, expected) in [
