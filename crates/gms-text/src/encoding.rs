@@ -56,6 +56,17 @@ pub fn pem(bytes: &[u8]) -> String {
     text.lines().map(str::trim).filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect()
 }
 
+/// Returns an ending for a parser's complaint about `line`, if it has a character that only looks right.
+///
+/// Web pages and word processors put those in, and parsers can't explain them.
+pub fn lookalike(line: &str) -> Option<&'static str> {
+    line.chars().find_map(|c| match c {
+        '“' | '”' | '„' | '‘' | '’' => Some(": replace the curly quotes with straight ones"),
+        '\u{a0}' | '\u{200b}' | '\u{3000}' => Some(": type the line again, because it has a non-ASCII space"),
+        _ => None,
+    })
+}
+
 /// Turns a stream of marked UTF-16 into UTF-8, and passes any other stream on.
 ///
 /// Invalid bytes may become U+FFFD, so the caller must not use a line that has one.

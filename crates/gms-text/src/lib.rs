@@ -17,7 +17,7 @@ mod list;
 pub mod permissions;
 mod time;
 
-pub use encoding::{decode, pem, transcode};
+pub use encoding::{decode, lookalike, pem, transcode};
 pub use escape::{argument, escape, escape_lines, excerpt};
 pub use file::{bytes_from, create, is_rotated, open, open_plain, read, read_from, read_plain};
 pub use lines::{Line, Lines, Skipped};

@@ -147,7 +147,7 @@ impl Settings {
         let line = |offset| line_at(text, offset);
         let keys: BTreeMap<Spanned<String>, Value> = toml::from_str(text).map_err(|error| {
             let line = line(error.span().map_or_default(|span| span.start));
-            let hint = text.lines().nth(line - 1).and_then(lookalike).unwrap_or_default();
+            let hint = text.lines().nth(line - 1).and_then(gms_text::lookalike).unwrap_or_default();
             (line, format!("{}{hint}", error.message()))
         })?;
         let (all, mut settings) = (all_flags(), Self::default());
@@ -235,15 +235,6 @@ pub(crate) fn without_effect(args: &RunArgs) -> Option<String> {
 
 fn line_at(text: &str, offset: usize) -> usize {
     text[..text.floor_char_boundary(offset)].matches('\n').count() + 1
-}
-
-/// Web pages and word processors put in characters that look right, which the parser can't explain.
-fn lookalike(line: &str) -> Option<&'static str> {
-    line.chars().find_map(|c| match c {
-        '“' | '”' | '„' | '‘' | '’' => Some(": replace the curly quotes with straight ones"),
-        '\u{a0}' | '\u{200b}' | '\u{3000}' => Some(": type the line again, because it has a non-ASCII space"),
-        _ => None,
-    })
 }
 
 fn check_size(text: &str) -> Result<(), (usize, String)> {

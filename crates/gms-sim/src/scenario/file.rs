@@ -72,8 +72,10 @@ impl Mistake {
             return ScenarioError::File(text);
         };
         let number = before.matches('\n').count();
-        let line = excerpt(file.lines().nth(number).unwrap_or_default().trim());
-        ScenarioError::File(format!("line {}, {line:?}: {text}", number + 1))
+        let line = file.lines().nth(number).unwrap_or_default();
+        let hint = gms_text::lookalike(line).unwrap_or_default();
+        let line = excerpt(line.trim());
+        ScenarioError::File(format!("line {}, {line:?}: {text}{hint}", number + 1))
     }
 }
 

@@ -233,3 +233,11 @@ fn a_process_that_starts_later_may_be_hit() {
     let text = "[[fault]]\nat = \"1s\"\ndo = \"start\"\nhost = 5\n[[fault]]\nat = \"9s\"\ndo = \"crash\"\nhost = 5\n";
     assert_eq!(Scenario::from_toml(text).unwrap().faults.len(), 2);
 }
+
+#[test]
+fn pasted_characters_are_named() {
+    for (text, cause) in [("members =\u{a0}5", "non-ASCII space"), ("transport = “udp”", "curly quotes")]
+    {
+        assert!(refused(text).contains(cause), "{}", refused(text));
+    }
+}
