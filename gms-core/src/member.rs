@@ -27,6 +27,7 @@ pub use crate::model::identity::{
     ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name,
 };
 pub use crate::wire::v2::EXTENSION_BYTES_MAX;
+pub(crate) use delta::Shortened;
 pub use services::{NamedService, SERVICES_MAX, ServiceFault};
 
 /// Longest value of a tag, in bytes.

@@ -13,6 +13,7 @@ pub(crate) mod options;
 pub(crate) mod proof;
 pub(crate) mod refusals;
 pub(crate) mod request;
+pub(crate) mod scope;
 pub(crate) mod secret;
 pub(crate) mod small_map;
 pub(crate) mod token;

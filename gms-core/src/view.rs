@@ -18,9 +18,11 @@ pub(crate) mod lift;
 mod members;
 mod pages;
 pub(crate) mod reach;
+pub(crate) mod requests;
 pub(crate) mod ring_order;
 mod rows;
 pub(crate) mod table;
+mod touched;
 
 use std::fmt;
 use std::sync::Arc;

@@ -8,6 +8,8 @@
 //! The released message types can't gain variants. So a delta travels as a [`Member`] with no
 //! roles, an empty range of wire versions as a marker, and one extension that holds the patches.
 
+use std::sync::Arc;
+
 use crate::wire::decode::{read_large_value, value_bytes};
 use crate::wire::v2;
 use crate::wire::v4::{self, Delta, Patch};
@@ -17,9 +19,17 @@ use super::Member;
 /// Up to this many bytes of role requests and extensions, a delta saves too little.
 const WHOLE_BYTES_MAX: usize = 128;
 
+/// A record as a delta.
+#[derive(Clone, Debug)]
+pub(crate) struct Shortened {
+    pub(crate) delta: Arc<Member>,
+    /// How many bytes its patches make.
+    pub(crate) whole_bytes: usize,
+}
+
 impl Member {
     /// Returns this record as a delta against `base`, if that is shorter.
-    pub(crate) fn delta_of(&self, base: &Self) -> Option<Self> {
+    pub(crate) fn delta_of(&self, base: &Self) -> Option<Shortened> {
         let wishes = value_bytes(&self.roles);
         let whole_bytes = wishes.len() + self.extension_bytes();
         if whole_bytes <= WHOLE_BYTES_MAX {
@@ -33,8 +43,12 @@ impl Member {
             wishes: Patch::between(&value_bytes(&base.roles), &wishes),
             extensions: self.extensions.iter().map(patch).collect(),
         });
-        (delta.len() < whole_bytes)
-            .then(|| Self { extensions: vec![(v4::DELTA, delta)], ..self.unpatched_fields() })
+        if delta.len() >= whole_bytes {
+            return None;
+        }
+        let delta =
+            Self { wire: v4::NO_VERSIONS, ..self.with_requests(Vec::new(), vec![(v4::DELTA, delta)]) };
+        Some(Shortened { delta: Arc::new(delta), whole_bytes })
     }
 
     pub(crate) fn is_delta(&self) -> bool {
@@ -58,12 +72,7 @@ impl Member {
         if v4::checksum(&wishes, &extensions) != delta.checksum {
             return None;
         }
-        let record = Self {
-            roles: read_large_value(&wishes)?,
-            wire: delta.wire,
-            extensions,
-            ..self.unpatched_fields()
-        };
+        let record = Self { wire: delta.wire, ..self.with_requests(read_large_value(&wishes)?, extensions) };
         record.fault().is_none().then_some(record)
     }
 
@@ -73,18 +82,5 @@ impl Member {
 
     fn bytes_of(&self, extension: u8) -> &[u8] {
         v2::find(&self.extensions, extension).unwrap_or_default()
-    }
-
-    fn unpatched_fields(&self) -> Self {
-        Self {
-            name: self.name.clone(),
-            seat: self.seat.clone(),
-            tags: self.tags.clone(),
-            build: self.build.clone(),
-            roles: Vec::new(),
-            wire: v4::NO_VERSIONS,
-            extensions: Vec::new(),
-            ..*self
-        }
     }
 }

@@ -8,9 +8,17 @@
 //! The record's extensions have the details, by the same index: a [`Kind`] (such
 //! as lock or job) and the [`Requests`] (such as schedules and addresses).
 
-use crate::model::request::{Kind, MEMBER_ROLES_MAX, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_of};
+use std::collections::BTreeMap;
+
+use crate::model::job::JobUpdate;
+use crate::model::request::{
+    Kind, MEMBER_ROLES_MAX, Requests, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_of,
+};
+use crate::model::scope::Scope;
+use crate::model::secret::TurnKey;
 use crate::model::token::Token;
-use crate::wire::v2;
+use crate::wire::v2::{self, RawRequests};
+use crate::wire::v3::{self, Extension as _};
 
 use super::Member;
 
@@ -141,9 +149,55 @@ impl Member {
         self.request_index((false, role)).filter(|index| !self.kind_at(*index).is_lock)
     }
 
-    /// Decodes the details of the role requests. A view caches the result for its members.
-    pub(crate) fn decode_requests(&self) -> Requests {
-        v2::read_requests(&self.extensions, self.roles.len())
+    /// Returns the requests for groups of shards.
+    pub(crate) fn group_wishes(&self) -> impl Iterator<Item = &RoleWish> {
+        // A large record is sorted, and has its groups last.
+        let is_sorted = self.roles.len() > WISHES_MAX;
+        let first = if is_sorted { self.roles.partition_point(|wish| wish.shards.is_none()) } else { 0 };
+        self.roles[first..].iter().filter(|wish| wish.shards.is_some())
+    }
+
+    /// Decodes the details of the role requests, by their index. A view caches the result for its members.
+    pub(crate) fn decode_details(&self) -> BTreeMap<usize, RoleRequest> {
+        v2::read_details(&self.extensions, self.roles.len())
+    }
+
+    /// Decodes the job updates, by role. A view caches these too.
+    pub(crate) fn decode_updates(&self) -> BTreeMap<String, JobUpdate> {
+        v2::read_updates(&self.extensions, self.roles.len())
+    }
+
+    /// Whether [`Self::decode_details`] returns the same for `other`.
+    pub(crate) fn has_same_details(&self, other: &Self) -> bool {
+        self.roles.len() == other.roles.len()
+            && v2::has_same_details(&self.extensions, &other.extensions, self.roles.len())
+    }
+
+    /// Returns the roles that this version of the record may affect, if it replaces `old`.
+    pub(crate) fn touched_since(&self, old: &Self) -> Scope {
+        // The key and the synced view change with locks and runs, and rank no candidate.
+        let affects_all =
+            |extension: &&(u8, Vec<u8>)| ![v2::REQUESTS, TurnKey::NUMBER, v3::STORAGE].contains(&extension.0);
+        let has_same_standing = (&self.seat, self.drains, self.wire) == (&old.seat, old.drains, old.wire)
+            && self.extensions.iter().filter(affects_all).eq(old.extensions.iter().filter(affects_all));
+        if !has_same_standing {
+            return Scope::All;
+        }
+        let requests = RawRequests::new(&self.roles, &self.extensions);
+        requests.touched_since(RawRequests::new(&old.roles, &old.extensions))
+    }
+
+    /// Returns a copy with other wishes and extensions. Unlike a clone, it does not copy the old ones first.
+    pub(crate) fn with_requests(&self, roles: Vec<RoleWish>, extensions: Vec<(u8, Vec<u8>)>) -> Self {
+        Self {
+            name: self.name.clone(),
+            seat: self.seat.clone(),
+            tags: self.tags.clone(),
+            build: self.build.clone(),
+            roles,
+            extensions,
+            ..*self
+        }
     }
 
     /// Whether the record has exactly these kinds and details.

@@ -83,6 +83,17 @@ impl RoleMark {
         self.listing.is_some_and(|it| it.hidden_ms == Some(self.since_ms))
     }
 
+    /// Whether both are states of one schedule, and differ only in what runs and operators' commands change.
+    pub(crate) fn differs_only_in_runs(&self, other: &Self) -> bool {
+        let with_own_runs = Self {
+            progress: self.progress,
+            ran_on: self.ran_on.clone(),
+            orders: self.orders,
+            ..other.clone()
+        };
+        self.progress.is_some() && other.progress.is_some() && with_own_runs == *self
+    }
+
     /// Whether the job's crontab holds it back. An operator ends that by ending its pause.
     pub(crate) fn hold(&self) -> Hold {
         self.progress.and_then(|it| it.paused_ms).and(self.listing).map_or(Hold::Free, |it| it.hold)

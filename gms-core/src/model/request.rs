@@ -131,15 +131,6 @@ pub(crate) struct Requests {
     pub(crate) updates: BTreeMap<String, JobUpdate>,
 }
 
-impl Requests {
-    /// Returns the candidates behind the wish at `index`. A wish without details has one default
-    /// candidate.
-    pub(crate) fn candidates(&self, index: usize) -> &[Candidacy] {
-        static BARE: [Candidacy; 1] = [Candidacy::BARE];
-        self.by_wish.get(&index).and_then(|request| request.candidates.as_deref()).unwrap_or(&BARE)
-    }
-}
-
 /// The group and the number of a shard: `("tenants", 7)` for `tenants/7`.
 pub(crate) fn shard_of(role: &str) -> Option<(&str, u16)> {
     let (group, number) = role.rsplit_once('/')?;

@@ -63,7 +63,7 @@ impl Absences {
             let owned = view.roles_of(me.id);
             let given_up = owned.filter(|role| record.has_given_up(&role.name, view.turn_token(role)));
             stuck.extend(given_up.map(|role| role.name.clone()));
-            stuck.extend(record.decode_requests().updates.into_iter().filter_map(|(role, update)| {
+            stuck.extend(record.decode_updates().into_iter().filter_map(|(role, update)| {
                 let entry = update.entry?;
                 view.progress(&role, entry.turn).is_some_and(|it| it.version == entry.after).then_some(role)
             }));

@@ -22,7 +22,7 @@ use crate::member::{Member, MemberId};
 use crate::model::request::{ROLES_MAX, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::decoded::RequestTable;
+use crate::view::requests::RequestTable;
 use crate::view::table::{Move, Owner, Role, RoleChange, shard_count};
 use crate::view::{Change, ViewId};
 

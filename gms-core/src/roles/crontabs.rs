@@ -24,7 +24,8 @@ use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet,
 use crate::model::job::{Class, Order, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::decoded::{JobChange, RequestTable};
+use crate::view::decoded::JobChange;
+use crate::view::requests::RequestTable;
 use crate::view::{Change, Having, View};
 
 use super::keys::key_hash;

@@ -20,7 +20,7 @@ use crate::member::{Member, MemberId};
 use crate::model::candidacy::Candidacy;
 use crate::model::identity::is_one_host;
 use crate::seeds::SeedName;
-use crate::view::decoded::RequestTable;
+use crate::view::requests::RequestTable;
 use crate::view::{Having, View};
 
 /// A condition that a majority of the seeds must meet for jobs to run.

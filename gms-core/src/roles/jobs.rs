@@ -26,7 +26,8 @@ use crate::model::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::view::decoded::{JobChange, RequestTable, SCHEDULES_MAX};
+use crate::view::decoded::{JobChange, SCHEDULES_MAX};
+use crate::view::requests::RequestTable;
 use crate::view::table::{Move, Owner, RoleChange};
 use crate::view::{Change, View};
 
@@ -103,7 +104,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[(&st
         records.extend(new);
         // A departing member may have sent its last result.
         let newest = if new.is_some() { requests } else { view.requests() };
-        for (role, update) in &newest.of(&old.id).updates {
+        for (role, update) in newest.of(&old.id).updates() {
             all.entry(role).or_default().updates.insert(old.id, *update);
         }
         if new.is_none_or(|new| new.version != old.version) {
@@ -132,7 +133,7 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[(&st
 
 /// Returns when the first proposed run comes due, at most one member timeout from now.
 pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
-    let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates.values());
+    let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates().values());
     let entries = updates.filter_map(|update| update.entry);
     let waits = entries
         .filter_map(|entry| entry.action.due_ms()?.checked_sub(clock_ms(facts)).filter(|wait| *wait > 0));

@@ -16,7 +16,7 @@ use crate::member::{Member, MemberId};
 use crate::model::request::shard_of;
 use crate::model::small_map::SmallMap;
 use crate::view::ViewId;
-use crate::view::decoded::RequestTable;
+use crate::view::requests::RequestTable;
 use crate::view::table::{Owner, RoleChange};
 
 /// Most shards of a group that one member hands over at a time.

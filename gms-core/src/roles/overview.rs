@@ -197,7 +197,7 @@ impl View {
             names.extend(changed.filter(|name| one.is_job(name)));
             for record in one.records_apart_from(other).filter(|record| !record.roles.is_empty()) {
                 let twin = other.member(&record.id);
-                if twin.is_none_or(|twin| twin.version != record.version) {
+                if twin.is_none_or(|twin| !other.has_same_jobs(twin, one)) {
                     let kept: SmallMap<_, _> =
                         twin.into_iter().flat_map(|twin| other.job_requests(twin)).collect();
                     let differ = one.job_requests(record).filter(|(name, it)| kept.get(name) != Some(it));
@@ -206,6 +206,20 @@ impl View {
             }
         }
         names
+    }
+
+    /// Whether this view's `record` is in `other` too, and differs there at most in locks and job updates.
+    fn has_same_jobs(&self, record: &Member, other: &Self) -> bool {
+        let Some(twin) = other.record(&record.id) else { return false };
+        if twin.version == record.version {
+            return true;
+        }
+        // The older view caches the comparison.
+        let touched = match self.record(&record.id) {
+            Some(own) if other.id() < self.id() => other.requests().touched(twin, own),
+            Some(_) | None => self.requests().touched(record, twin),
+        };
+        touched.names().is_some()
     }
 
     /// Returns the role requests in a member's record, except those for locks.
@@ -224,19 +238,9 @@ fn has_failed(progress: Option<Progress>) -> bool {
 //= docs/protocol.md#ro-11
 #[cfg(feature = "runtime")]
 pub(crate) fn only_locks_differ(view: &View, next: &View) -> bool {
-    use crate::model::request::{Kind, RoleWish};
-
-    fn jobs(record: &Member) -> impl Iterator<Item = (&RoleWish, Kind)> {
-        let wishes = record.roles.iter().enumerate().map(|(index, wish)| (wish, record.kind_at(index)));
-        wishes.filter(|(_, kind)| !kind.is_lock)
-    }
-    let has_locks = |record: &Member| jobs(record).count() < record.roles.len();
+    let has_locks = |record: &Member| (0..record.roles.len()).any(|index| record.kind_at(index).is_lock);
     let is_about_locks = |(old, new): (&Member, &Member)| {
-        (has_locks(old) || has_locks(new))
-            && (&old.seat, &old.tags, old.drains) == (&new.seat, &new.tags, new.drains)
-            && old.wire.newest == new.wire.newest
-            && jobs(old).eq(jobs(new))
-            && view.job_requests(old).eq(next.job_requests(new))
+        (has_locks(old) || has_locks(new)) && old.tags == new.tags && view.has_same_jobs(old, next)
     };
     let keeps_jobs = |one: &View, other: &View| {
         one.jobs_unlike(other).next().is_none() && one.roles_unlike(other).all(|role| one.is_lock(&role.name))

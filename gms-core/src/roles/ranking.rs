@@ -19,7 +19,7 @@ use crate::model::refusals::ScheduleConflict;
 use crate::model::request::shard_of;
 use crate::model::small_map::SmallMap;
 use crate::view::View;
-use crate::view::decoded::RequestTable;
+use crate::view::requests::RequestTable;
 use crate::view::table::Role;
 
 /// For this many member timeouts, unfit candidates keep their schedule in force on a role without

@@ -249,7 +249,7 @@ impl Restorer {
                 let entries = facts
                     .view
                     .records()
-                    .filter_map(|m| facts.view.requests().of(&m.id).updates.get(role)?.entry);
+                    .filter_map(|m| facts.view.requests().of(&m.id).updates().get(role)?.entry);
                 *progress =
                     progress.with_late_result(entries, token, facts.schedule_clock_ms()).unwrap_or(*progress);
                 gap_until.into_iter().for_each(|from_ms| progress.restart_after_gap(from_ms));

@@ -16,7 +16,7 @@ use crate::model::job::{Cause, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
-use crate::view::decoded::RequestTable;
+use crate::view::requests::RequestTable;
 
 use super::keys::key_hash;
 use super::loads::{Held, MOVES_MAX};
@@ -53,8 +53,12 @@ impl Steadiness {
             return;
         }
         for record in view.records_having(Having::Roles) {
-            let all =
-                view.requests().of(&record.id).by_wish.values().flat_map(|it| it.candidates.iter().flatten());
+            let all = view
+                .requests()
+                .of(&record.id)
+                .by_wish()
+                .values()
+                .flat_map(|it| it.candidates.iter().flatten());
             let count = all.filter(|candidacy| candidacy.schedule.is_some() && !record.drains).count();
             let same = known.get(&record.id).copied().filter(|old| old.count == count);
             let mut steady = same.unwrap_or(Steady { count, since: facts.now, undamped_since: None });

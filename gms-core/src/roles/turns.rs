@@ -482,7 +482,7 @@ impl Turns {
             // would change this member's record, which takes another round of consensus.
             let turn = view.turn_of(&me.id, role);
             update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
-            let sent = view.requests().of(&me.id).updates.get(role).and_then(|sent| sent.order);
+            let sent = view.requests().of(&me.id).updates().get(role).and_then(|sent| sent.order);
             update.order.take_if(|order| Some(*order) == sent);
             update.order_given_in = update.order.and(update.order_given_in);
             update.ended.take_if(|(ended, _)| Some(*ended) != turn);

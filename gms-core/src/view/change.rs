@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::decoded::RequestTable;
 use super::members::{Edit, MemberPages};
+use super::requests::RequestTable;
 use super::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;

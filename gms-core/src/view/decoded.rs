@@ -12,76 +12,21 @@
 //! ownership. `Terms` is unrelated: it holds the cluster's schedule settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
 
-use crate::member::{Member, MemberId, is_name};
+use crate::member::{MemberId, is_name};
 use crate::model::crontab::{CRONTAB_PREFIX, Hosts};
 use crate::model::job::{Class, Progress, RoleMark, Terms};
-use crate::model::request::{ROLES_MAX, Requests, RoleRequest};
+use crate::model::request::ROLES_MAX;
 use crate::model::token::Token;
 use crate::wire::{v2, v3};
 
 use super::pages::Page;
+use super::requests::RequestTable;
 use super::table::{Owner, Role, RoleChange};
 use super::{Having, View, ViewId};
 
 /// Most scheduled roles of one view.
 pub(crate) const SCHEDULES_MAX: usize = 1_024;
-
-/// The request details, such as schedules and addresses, of each member that has any.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct RequestTable(Arc<BTreeMap<MemberId, Arc<Decoded>>>);
-
-/// A member's record and its lazily decoded requests.
-///
-/// Decoded requests can be many times larger, so merely receiving a view must not decode them.
-#[derive(Debug)]
-struct Decoded(Arc<Member>, OnceLock<Requests>);
-
-impl PartialEq for Decoded {
-    fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0
-    }
-}
-
-impl Eq for Decoded {}
-
-impl RequestTable {
-    /// Returns a copy with `records` added or replaced, and without the members that are `gone`.
-    pub(super) fn with<'a>(
-        &self,
-        gone: impl Iterator<Item = &'a MemberId>,
-        records: impl Iterator<Item = &'a Arc<Member>>,
-    ) -> Self {
-        let mut table = Arc::clone(&self.0);
-        let new = records.map(|record| (&record.id, Some(record).filter(|it| !it.has_only_bare_jobs())));
-        for (id, record) in new.chain(gone.map(|id| (id, None))) {
-            if let Some(record) = record {
-                Arc::make_mut(&mut table).insert(*id, Arc::new(Decoded(Arc::clone(record), OnceLock::new())));
-            } else if table.contains_key(id) {
-                Arc::make_mut(&mut table).remove(id);
-            }
-        }
-        Self(table)
-    }
-
-    pub(crate) fn of(&self, member: &MemberId) -> &Requests {
-        static NONE: Requests = Requests { by_wish: BTreeMap::new(), updates: BTreeMap::new() };
-        self.0.get(member).map_or(&NONE, |it| it.1.get_or_init(|| it.0.decode_requests()))
-    }
-
-    /// Returns the requests of `record`, each with its index and role name. The table must hold
-    /// this version of the record.
-    pub(crate) fn named<'a, 'r>(
-        &'a self,
-        record: &'r Member,
-    ) -> impl Iterator<Item = (usize, &'r str, &'a RoleRequest)> {
-        let requests = self.of(&record.id).by_wish.iter();
-        requests.filter_map(|(position, request)| {
-            Some((*position, record.roles.get(*position)?.role.as_str(), request))
-        })
-    }
-}
 
 /// The decoded row of one job.
 #[derive(PartialEq, Eq, Debug)]
@@ -184,7 +129,7 @@ impl View {
         let owner = self.owner_record(role)?;
         let (position, shard) = owner.cover(role)?;
         let turn = (shard.unwrap_or(0), self.turn_token(self.role(role)?));
-        let addresses = &self.index.requests.of(&owner.id).by_wish.get(&position)?.addresses;
+        let addresses = &self.index.requests.of(&owner.id).by_wish().get(&position)?.addresses;
         addresses.iter().find(|(_, turns)| turns.contains(&turn)).map(|(address, _)| address.as_str())
     }
 

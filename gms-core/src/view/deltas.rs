@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use super::View;
 use super::change::Change;
-use crate::member::Member;
+use crate::member::{Member, Shortened};
+use crate::model::scope::COMPARED_MAX;
 
 /// The limit on the expanded size of one change or request: what a frame could carry uncompressed.
 const EXPANDED_BYTES_MAX: usize = 4 << 20;
@@ -17,8 +18,21 @@ impl View {
     /// Returns `record` as a delta against this view, if that is shorter.
     //= docs/protocol.md#wr-21
     pub(crate) fn shorten_record(&self, record: &Arc<Member>) -> Arc<Member> {
-        let base = self.member(&record.id);
-        base.and_then(|base| record.delta_of(base)).map_or_else(|| Arc::clone(record), Arc::new)
+        let shorten = || {
+            let base = self.member(&record.id)?;
+            let shortened = record.delta_of(base)?;
+            // Simulated members share their views, and so would never expand a delta.
+            if cfg!(debug_assertions) && record.roles.len() <= COMPARED_MAX && record.fault().is_none() {
+                let mut room = shortened.whole_bytes;
+                assert_eq!(shortened.delta.expand(base, &mut room).as_ref(), Some(&**record));
+            }
+            Some(shortened)
+        };
+        let shortened = match self.requests().as_successor(record) {
+            Some(successor) => successor.shortened.get_or_init(shorten).clone(),
+            None => shorten(),
+        };
+        shortened.map_or_else(|| Arc::clone(record), |it| it.delta)
     }
 
     /// Compresses the updated records in `change`. Its digest stays the same.
@@ -36,7 +50,7 @@ impl View {
             return Some(Arc::clone(record));
         }
         let mut room = EXPANDED_BYTES_MAX;
-        record.expand(self.member(&record.id)?, &mut room).map(Arc::new)
+        self.expand_within(record, &mut room)
     }
 
     /// Returns `change` with full records, or `None` if a delta does not apply to this view.
@@ -45,10 +59,34 @@ impl View {
         let (mut room, mut seen) = (EXPANDED_BYTES_MAX, BTreeSet::new());
         for record in change.updated.iter_mut().filter(|record| record.is_delta()) {
             // Allow one delta per member, because even a tiny one costs a pass over its base.
-            let base = self.member(&record.id).filter(|base| seen.insert(base.id))?;
-            *record = Arc::new(record.expand(base, &mut room)?);
+            if !seen.insert(record.id) {
+                return None;
+            }
+            *record = self.expand_within(record, &mut room)?;
         }
         Some(change)
+    }
+
+    /// Expands `delta`, and deducts the result's size from `room`. A request, a vote and the decision
+    /// all carry the same delta, so only the first is expanded.
+    fn expand_within(&self, delta: &Arc<Member>, room: &mut usize) -> Option<Arc<Member>> {
+        if let Some(successor) = self.requests().successor_of(&delta.id)
+            && let Some(Some(known)) = successor.shortened.get()
+            && known.delta == *delta
+        {
+            *room = room.checked_sub(known.whole_bytes)?;
+            return Some(Arc::clone(&successor.record));
+        }
+        let room_before = *room;
+        let record = Arc::new(delta.expand(self.member(&delta.id)?, room)?);
+        let whole_bytes = room_before - *room;
+        // This member may pass the delta on, so it must be no longer than one of its own.
+        if delta.extension_bytes() < whole_bytes
+            && let Some(successor) = self.requests().as_successor(&record)
+        {
+            successor.shortened.get_or_init(|| Some(Shortened { delta: Arc::clone(delta), whole_bytes }));
+        }
+        Some(record)
     }
 }
 
@@ -96,6 +134,19 @@ mod tests {
             assert_eq!(other.expand(short.clone()), None);
         }
         assert_eq!(view.expand(short), Some(change));
+    }
+
+    #[test]
+    fn a_repeated_delta_is_expanded_once() {
+        let [sender, receiver] = [(); 2].map(|()| {
+            view_with(|record| record.roles.extend((70..90).map(|n| RoleWish::new(format!("job-{n}")))))
+        });
+        let whole = edit(&sender, 1, give_up).updated.remove(0);
+        let delta = sender.shorten_record(&whole);
+        let [first, second] =
+            [(); 2].map(|()| receiver.expand_record(&Member::clone(&delta).into()).unwrap());
+        assert!(first == whole && Arc::ptr_eq(&first, &second));
+        assert_eq!(receiver.shorten_record(&first), delta);
     }
 
     #[test]

@@ -14,6 +14,10 @@
 //!
 //! `message/v2.rs` does the same for messages.
 
+mod touched;
+
+use std::collections::BTreeMap;
+
 use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
 use crate::model::request::{Kind, Requests, RoleRequest};
@@ -22,13 +26,15 @@ use crate::model::token::Token;
 use super::decode::{read_value, value_bytes};
 use super::v3;
 
+pub(crate) use touched::RawRequests;
+
 /// Longest extension, in bytes. Only the role requests may be longer.
 pub const EXTENSION_BYTES_MAX: usize = 64;
 /// Room for an address and an update for every role of a view, and two candidates for every wish.
 const REQUESTS_BYTES_MAX: usize = 2 << 20;
 
 /// The extension with the role requests. Readers skip flags and attributes that they don't know.
-const REQUESTS: u8 = 1;
+pub(crate) const REQUESTS: u8 = 1;
 /// The extension with the stamp (version) of the seed list that the member has stored.
 const STORED_STAMP: u8 = 2;
 
@@ -67,13 +73,24 @@ pub(crate) fn write_stored_stamp(extensions: &mut Vec<Extension>, stamp: Token) 
     extensions.insert(0, (STORED_STAMP, stamp.0.to_be_bytes().to_vec()));
 }
 
+/// Returns the flags that a record has stored, and those of any wish beyond them.
+fn stored_flags(extensions: &[Extension]) -> (&[u8], u8) {
+    // If the flags are cut short, assume a client. That is the safe side: the cluster then expects
+    // that the work may outlive the member.
+    find(extensions, REQUESTS).map_or((&[][..], 0), |bytes| (bytes, FLAG_CLIENT))
+}
+
+/// Returns the flags of each wish. The caller knows where they end.
+fn flags(extensions: &[Extension]) -> impl Iterator<Item = u8> {
+    let (stored, missing) = stored_flags(extensions);
+    stored.iter().copied().chain(std::iter::repeat(missing))
+}
+
 /// Reads whether the wish at this index comes from an external client, and whether it is for a
 /// lock.
 pub(crate) fn read_kind(extensions: &[Extension], index: usize) -> Kind {
-    // If the flags are cut short, assume a client. That is the safe side: the cluster then expects
-    // that the work may outlive the member.
-    let flags =
-        find(extensions, REQUESTS).map_or(0, |bytes| bytes.get(index).copied().unwrap_or(FLAG_CLIENT));
+    let (stored, missing) = stored_flags(extensions);
+    let flags = stored.get(index).copied().unwrap_or(missing);
     Kind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
 }
 
@@ -87,28 +104,43 @@ pub(crate) fn has_any_requests(extensions: &[Extension]) -> bool {
     find(extensions, REQUESTS).is_some()
 }
 
-/// Decodes the role requests of a record that has this many `wishes`.
+/// Decodes the details of each wish that has any, in a record that has this many `wishes`.
 //= docs/protocol.md#wr-10
-pub(crate) fn read_requests(extensions: &[Extension], wishes: usize) -> Requests {
-    let bytes = find(extensions, REQUESTS).unwrap_or_default();
-    let (flags, mut unread) = bytes.split_at(wishes.min(bytes.len()));
-    let mut requests = Requests::default();
-    for (index, _) in flags.iter().enumerate().filter(|(_, flags)| *flags & FLAG_DESCRIBED != 0) {
-        requests.by_wish.entry(index).or_default().candidates = Some(Vec::new());
-    }
-    for (index, _) in flags.iter().enumerate().filter(|(_, flags)| *flags & FLAG_SERVICE != 0) {
-        requests.by_wish.entry(index).or_default().is_service = true;
-    }
-    while let Some((index, number, value)) = next_attribute(&mut unread) {
-        match number {
-            ATTRIBUTE_UPDATE => requests.updates.extend(read_update(value)),
-            ATTRIBUTE_WEIGHT | ATTRIBUTE_ADDRESS | ATTRIBUTE_CANDIDATE if index < wishes => {
-                read_attribute(requests.by_wish.entry(index).or_default(), number, value);
-            }
-            _ => {}
+pub(crate) fn read_details(extensions: &[Extension], wishes: usize) -> BTreeMap<usize, RoleRequest> {
+    let mut details = BTreeMap::<usize, RoleRequest>::new();
+    for (index, flags) in flags(extensions).take(wishes).enumerate() {
+        if flags & FLAG_DESCRIBED != 0 {
+            details.entry(index).or_default().candidates = Some(Vec::new());
+        }
+        if flags & FLAG_SERVICE != 0 {
+            details.entry(index).or_default().is_service = true;
         }
     }
-    requests
+    for (index, number, value) in attributes(extensions, wishes) {
+        if index < wishes && matches!(number, ATTRIBUTE_WEIGHT | ATTRIBUTE_ADDRESS | ATTRIBUTE_CANDIDATE) {
+            read_attribute(details.entry(index).or_default(), number, value);
+        }
+    }
+    details
+}
+
+/// Decodes the job updates, by role.
+pub(crate) fn read_updates(extensions: &[Extension], wishes: usize) -> BTreeMap<String, JobUpdate> {
+    let updates = attributes(extensions, wishes).filter(|(_, number, _)| *number == ATTRIBUTE_UPDATE);
+    updates.filter_map(|(.., value)| read_update(value)).collect()
+}
+
+/// Whether [`read_details`] returns the same for two records that both have this many `wishes`.
+pub(crate) fn has_same_details(one: &[Extension], other: &[Extension], wishes: usize) -> bool {
+    let is_detail = |attribute: &(usize, u8, &[u8])| attribute.1 != ATTRIBUTE_UPDATE;
+    flags(one).take(wishes).eq(flags(other).take(wishes))
+        && attributes(one, wishes).filter(is_detail).eq(attributes(other, wishes).filter(is_detail))
+}
+
+/// Returns the wish index, tag and value of each attribute.
+fn attributes(extensions: &[Extension], wishes: usize) -> impl Iterator<Item = (usize, u8, &[u8])> {
+    let mut unread = find(extensions, REQUESTS).and_then(|bytes| bytes.get(wishes..)).unwrap_or_default();
+    std::iter::from_fn(move || next_attribute(&mut unread))
 }
 
 /// Consumes one attribute, and returns its wish index, tag and value.
@@ -234,9 +266,14 @@ fn row(role: &str, class: Class, bytes: Vec<u8>) -> String {
     row
 }
 
-fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
+/// Splits a row name into the job's name and the rest.
+pub(crate) fn split_job_row(row: &str) -> (&str, &str) {
     let row = row.strip_prefix('\0').unwrap_or(row);
-    let (role, rest) = row.split_once('\0').unwrap_or((row, ""));
+    row.split_once('\0').unwrap_or((row, ""))
+}
+
+fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
+    let (role, rest) = split_job_row(row);
     let mut rest = rest.chars();
     let class = match rest.next() {
         Some('s') => Class::Schedule,

@@ -7,8 +7,6 @@
 //! A patch copies and inserts bytes, like VCDIFF (RFC 3284). It does not interpret them, so it also
 //! works for fields that later builds add.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::{WireVersion, WireVersions};
@@ -65,10 +63,15 @@ impl Patch {
         let front = common_prefix(old, new);
         let back = common_suffix(&old[front..], &new[front..]);
         let (old, new) = (&old[..old.len() - back], &new[..new.len() - back]);
-        let mut blocks = BTreeMap::new();
-        for (index, block) in old[front..].as_chunks::<BLOCK>().0.iter().enumerate() {
-            blocks.entry(block).or_insert(front + index * BLOCK);
-        }
+        let blocks = old[front..].as_chunks::<BLOCK>().0.iter().enumerate();
+        let mut blocks: Vec<_> =
+            blocks.map(|(index, block)| (u128::from_ne_bytes(*block), front + index * BLOCK)).collect();
+        blocks.sort_unstable();
+        let first_offset = |block: &[u8; BLOCK]| {
+            let wanted = u128::from_ne_bytes(*block);
+            let (found, offset) = blocks.get(blocks.partition_point(|(other, _)| *other < wanted))?;
+            (*found == wanted).then_some(*offset)
+        };
         let mut patch = Self::default();
         patch.push(&[], 0, front);
         // The offsets at which the last copy ended.
@@ -79,7 +82,7 @@ impl Patch {
             // lines up with the last copy.
             let in_line = old_end + (at - new_end);
             let is_in_line = old.get(in_line..).is_some_and(|rest| rest.starts_with(block));
-            let Some(found) = (if is_in_line { Some(in_line) } else { blocks.get(block).copied() }) else {
+            let Some(found) = (if is_in_line { Some(in_line) } else { first_offset(block) }) else {
                 at += 1;
                 continue;
             };

@@ -400,7 +400,8 @@ impl Site {
 
     fn update(&mut self, job: &str, update: JobUpdate) {
         self.decide(self.test.amended(&id(0), |record| {
-            let requests = Requests { updates: [(job.into(), update)].into(), ..record.decode_requests() };
+            let requests =
+                Requests { updates: [(job.into(), update)].into(), by_wish: record.decode_details() };
             let kinds: Vec<_> = (0..record.roles.len()).map(|index| record.kind_at(index)).collect();
             record.set_requests(record.roles.clone(), &kinds, &requests);
         }));

@@ -20,7 +20,7 @@ impl NextJobs<'_> {
         }
         let requests = self.facts.view.requests();
         let new = inputs.updates.iter().filter_map(|(member, update)| {
-            let known = requests.of(member).updates.get(role).and_then(|known| known.order);
+            let known = requests.of(member).updates().get(role).and_then(|known| known.order);
             let (_, order) = update.order.filter(|order| Some(*order) != known)?;
             Some((order, update.order_given_in))
         });

@@ -102,7 +102,7 @@ fn a_service_costs_one_flag() {
         (only(RoleRequest { is_service: true, ..RoleRequest::default() }), Vec::new());
     write_requests(&mut extensions, &[Kind::default()], &requests);
     assert_eq!(extensions, [(1, vec![16])]);
-    assert_eq!(read_requests(&extensions, 1), requests);
+    assert_eq!(read_details(&extensions, 1), requests.by_wish);
 }
 
 #[test]
@@ -127,12 +127,14 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
     let before = test.facts.view.clone();
     let change = Change { roles: remember(&before, "a", 2), left: vec![id(3)], ..test.empty() };
     let after = before.apply(&change).unwrap();
-    assert_eq!([1, 3].map(|n| after.requests().of(&id(n)).clone()), [requests, Requests::default()]);
+    let decoded = [1, 3].map(|n| after.requests().of(&id(n)));
+    let decoded = decoded.map(|it| Requests { by_wish: it.by_wish().clone(), updates: it.updates().clone() });
+    assert_eq!(decoded, [requests, Requests::default()]);
     assert_eq!(
         after.role_marks().map(|(role, it)| (role, it.since_ms)).collect::<Vec<_>>(),
         [("a", 2)].into_iter().chain(others.iter().map(|role| (role.as_str(), 1))).collect::<Vec<_>>()
     );
-    assert!(std::ptr::eq(before.requests().of(&id(1)), after.requests().of(&id(1))));
+    assert!(std::ptr::eq(before.requests().of(&id(1)).by_wish(), after.requests().of(&id(1)).by_wish()));
     assert!(std::ptr::eq(before.remembered_job("b199").unwrap(), after.remembered_job("b199").unwrap()));
     assert_eq!(sent(&after), after);
 }

@@ -45,7 +45,7 @@ fn version_4() -> Vec<String> {
     record.roles[3].done = Token(300);
     record.roles.remove(20);
     record.extensions.push((201, vec![7, 8]));
-    let body = FrameBody::Request(ChangeRequest::Update(record.delta_of(&base).unwrap().into()));
+    let body = FrameBody::Request(ChangeRequest::Update(record.delta_of(&base).unwrap().delta));
     let mut lines =
         vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { head: head.clone(), body })))];
     let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
