@@ -20,6 +20,7 @@ mod limits;
 mod loads;
 mod moves;
 mod overview;
+mod plan;
 mod planner;
 mod ranking;
 mod restore;
@@ -51,7 +52,7 @@ pub use turns::Turns;
 #[cfg(feature = "runtime")]
 pub(crate) use crate::model::label::appearance;
 pub(crate) use crate::model::request::shard_of;
-pub(crate) use assignment::{assign, has_idle_role, waiting_roles};
+pub(crate) use assignment::{has_idle_role, waiting_roles};
 pub(crate) use jobs::job_rows;
 #[cfg(feature = "runtime")]
 pub(crate) use limits::overlaps;
@@ -60,6 +61,7 @@ pub(crate) use loads::MOVES_MAX;
 pub(crate) use moves::can_move;
 #[cfg(feature = "runtime")]
 pub(crate) use overview::only_locks_differ;
+pub(crate) use plan::plan;
 pub(crate) use stopped::explain_waits;
-pub(crate) use tracker::RoleTracker;
+pub(crate) use tracker::{Planned, RoleTracker};
 pub(crate) use turns::{RequestOptions, TurnFacts};

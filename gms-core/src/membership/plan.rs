@@ -10,6 +10,7 @@
 //!
 //! A "record" is one member's entry in the view, which includes the roles that the member wants.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::evidence::{Evidence, FENCES_MAX, Verdict};
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
-use crate::roles::{self, Move, RoleTracker};
+use crate::roles::{self, Move, Planned, RoleTracker};
 use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
@@ -38,6 +39,8 @@ pub(crate) struct Agenda<'a> {
     /// Returns the joiners to admit. Lazy, so that it does not run for each input during a ballot.
     pub(crate) admissible: &'a dyn Fn() -> Admissible,
     pub(crate) roles: &'a RoleTracker,
+    /// Gets the result for `roles`, if the roles are planned.
+    pub(crate) planned: &'a Cell<Option<Planned>>,
     /// The plan for voters that replace themselves.
     pub(crate) voters: &'a Voters,
     /// It goes first, and alone.
@@ -117,8 +120,7 @@ pub(super) fn build(facts: &Facts, agenda: Agenda<'_>, votes: &RemovalVoteReques
     }
     name_coordinator(facts, &mut change);
     let moves: Vec<Move> = agenda.requests.moves().cloned().collect();
-    change.roles = roles::assign(facts, &change, agenda.roles, &moves);
-    change.roles.extend(roles::job_rows(facts, &change, &agenda.roles.restorer, &moves));
+    agenda.planned.set(Some(roles::plan(facts, &mut change, agenda.roles, &moves)));
     // If `keep_majority` postponed everything, propose nothing. A postponed leaver repeats its
     // request after each view, so we would otherwise decide empty views forever.
     let is_idle = change.is_empty() && !is_view_due;

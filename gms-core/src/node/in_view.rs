@@ -374,6 +374,9 @@ impl InView {
         if self.quorum_state.is_renewal_due(&self.facts) {
             self.health.request_acks(&self.facts, out);
         }
+        if beats {
+            self.roles.mark_all();
+        }
         if beats || self.roles.poll_timeout().is_some_and(|at| at <= self.facts.now) {
             self.recheck_roles(out);
         }
@@ -434,8 +437,11 @@ impl InView {
         let facts = &self.facts;
         if facts.view.is_voter(&facts.me.id) {
             self.roles.absences.report_owners(facts, out);
-            let waiting = roles::waiting_roles(facts, &self.requested_records(), &self.roles);
-            self.roles.recheck(facts, waiting, self.agreement.acceptor.accepted().map(|vote| vote.since));
+            let requested = self.requested_records();
+            let scope = self.roles.scope_of_recheck(facts, &requested);
+            let waiting = roles::waiting_roles(facts, &requested, &self.roles, &scope);
+            let voted_at = self.agreement.acceptor.accepted().map(|vote| vote.since);
+            self.roles.recheck(facts, &scope, waiting, voted_at);
         }
     }
 

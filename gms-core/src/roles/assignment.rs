@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::request::{ROLES_MAX, shard_of};
+use crate::model::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::requests::RequestTable;
@@ -29,7 +30,7 @@ use crate::view::{Change, ViewId};
 use super::absence::is_heard;
 use super::loads::{Held, Loads, even_out};
 use super::ranking::{Merit, Ranking};
-use super::spread::Spread;
+use super::spread::{Spread, Spreading};
 use super::stopped::has_stopped;
 use super::tracker::RoleTracker;
 
@@ -65,93 +66,91 @@ struct Preference {
     given_up: Option<Token>,
 }
 
-/// Returns the role changes that go with `change`. `moves` are the handovers that operators have
-/// requested.
+/// The role changes that go with a view change.
+#[derive(Default)]
+pub(super) struct Assignment {
+    pub(super) changes: Vec<RoleChange>,
+    /// Whether a scheduled job would move to a host with fewer jobs, if it were idle.
+    pub(super) is_uneven: bool,
+}
+
+/// The owners of the next view, before any balancing.
+#[derive(Default)]
+struct Draft<'n> {
+    changes: BTreeMap<&'n str, RoleChange>,
+    loads: Loads<'n>,
+    /// The shards that keep their owner, by group.
+    shards: SmallMap<&'n str, Vec<Held<'n>>>,
+    /// The groups that have a blocked shard.
+    blocked_groups: BTreeSet<&'n str>,
+    /// The scheduled jobs that keep their owner.
+    scheduled: Vec<Held<'n>>,
+}
+
+/// Assigns all roles for `change`. `moves` are the handovers that operators have requested.
 //= docs/protocol.md#ro-1
-pub(crate) fn assign(
+pub(super) fn assign(facts: &Facts, change: &Change, tracker: &RoleTracker, moves: &[Move]) -> Assignment {
+    if !facts.view.has_roles() && change.updated.iter().all(|m| m.roles.is_empty()) {
+        return Assignment::default();
+    }
+    let requests = facts.view.requests_after(change);
+    let scope = Scope::All;
+    let next = Assigner::new(facts, change, &requests, tracker, &scope);
+    let new = next.new_roles();
+    let Draft { mut changes, mut loads, shards, blocked_groups, scheduled } =
+        next.draft(&new, Loads::new(&next.records, &requests), moves);
+    // Don't rebalance a group with blocked shards. Assigning those may even it out anyway.
+    for group in next.counts.keys().filter(|group| !blocked_groups.contains(*group)) {
+        let candidates: Vec<&Member> =
+            next.records.iter().copied().filter(|m| next.shares(m, group)).collect();
+        let held = shards.get(group).map_or(&[][..], Vec::as_slice);
+        changes.extend(even_out(group, &candidates, held, &mut loads));
+    }
+    let mut is_uneven = false;
+    // The loads omit jobs that get an owner in this change, so rebalance only if there are none.
+    if changes.values().all(|change| change.owner.is_none() || !next.rankings.contains_key(&*change.role)) {
+        let spread = next.spread(&scheduled);
+        is_uneven = spread.is_uneven;
+        changes.extend(spread.moves.into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))));
+    }
+    Assignment { changes: changes.into_values().collect(), is_uneven }
+}
+
+/// Assigns the roles in `scope`. Returns `None` if one changes that is not merely a lock, because
+/// only a lock's owner does not depend on the members' loads.
+pub(super) fn assign_locks(
     facts: &Facts,
     change: &Change,
     tracker: &RoleTracker,
-    moves: &[Move],
-) -> Vec<RoleChange> {
-    if !facts.view.has_roles() && change.updated.iter().all(|m| m.roles.is_empty()) {
-        return Vec::new();
-    }
+    scope: &Scope,
+) -> Option<Vec<RoleChange>> {
     let requests = facts.view.requests_after(change);
-    let next = Assigner::new(facts, change, &requests, tracker);
+    let next = Assigner::new(facts, change, &requests, tracker, scope);
     let new = next.new_roles();
-    let known = facts.view.each_role().map(|role| role.name.as_str());
-    let (mut loads, mut open) = (Loads::new(&next.records, &requests), Vec::new());
-    let mut held: SmallMap<&str, Vec<Held<'_>>> = SmallMap::new();
-    let (mut changes, mut waiting, mut scheduled) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-    for name in known.chain(new.iter().map(String::as_str)) {
-        match next.fate(name) {
-            Fate::Stays => {
-                let Some(role) = facts.view.role(name) else { continue };
-                let Some(owner) = role.member() else {
-                    waiting.extend(shard_of(name));
-                    continue;
-                };
-                let to = next.successor(role, moves).or_else(|| next.challenger(name, owner));
-                if to != role.to {
-                    changes.insert(name, RoleChange::to(name, to));
-                }
-                loads.add(name, to.unwrap_or(owner));
-                let kept = Held { role: name, owner, since: role.since, to };
-                scheduled.extend(next.rankings.get(name).and_then(|it| it.schedule).map(|_| kept));
-                if let Some((group, _)) = shard_of(name) {
-                    held.entry(group).or_default().push(kept);
-                }
-            }
-            Fate::Blocked => {
-                waiting.extend(shard_of(name));
-                changes.insert(name, RoleChange::owner(name, Owner::Blocked));
-            }
-            Fate::Open => open.push(name),
-        }
-    }
-    for name in open {
-        if let Some(owner) = next.choose(&loads, moves, name) {
-            loads.add(name, owner);
-            changes.insert(name, RoleChange::owner(name, Owner::Member(owner)));
-        } else if facts
-            .view
-            .role(name)
-            .is_some_and(|role| role.owner != Owner::Free || next.is_abandoned(name))
-        {
-            changes.insert(name, RoleChange::owner(name, Owner::Free));
-        }
-    }
-    // Don't rebalance a group with blocked shards. Assigning those may even it out anyway.
-    for group in next.counts.keys().filter(|group| !waiting.contains_key(*group)) {
-        let candidates: Vec<&Member> =
-            next.records.iter().copied().filter(|m| next.shares(m, group)).collect();
-        let held = held.get(group).map_or(&[][..], Vec::as_slice);
-        changes.extend(even_out(group, &candidates, held, &mut loads));
-    }
-    // The loads omit jobs that get an owner in this change, so rebalance only if there are none.
-    if changes.values().all(|change| change.owner.is_none() || !next.rankings.contains_key(&*change.role)) {
-        changes.extend(
-            next.spread(&scheduled).into_iter().map(|(job, to)| (job, RoleChange::to(job, Some(to)))),
-        );
-    }
-    changes.into_values().collect()
+    let changes = next.draft(&new, Loads::default(), &[]).changes;
+    let is_job = |name: &&str| facts.view.is_job(name) || facts.view.remembered_job(name).is_some();
+    if changes.keys().any(is_job) { None } else { Some(changes.into_values().collect()) }
 }
 
-/// The roles that `change` would take from their owners, or give to a candidate.
-pub(crate) fn waiting_roles(facts: &Facts, change: &Change, tracker: &RoleTracker) -> Vec<String> {
+/// The roles in `scope` that `change` would take from their owners, or give to a candidate.
+pub(crate) fn waiting_roles(
+    facts: &Facts,
+    change: &Change,
+    tracker: &RoleTracker,
+    scope: &Scope,
+) -> Vec<String> {
     if !facts.view.has_roles() {
         return Vec::new();
     }
     let requests = facts.view.requests_after(change);
-    let next = Assigner::new(facts, change, &requests, tracker);
+    let next = Assigner::new(facts, change, &requests, tracker, scope);
     let new = next.new_roles();
     let waits = |name: &&String| match next.fate(name) {
         Fate::Stays => false,
         Fate::Open => next.records.iter().any(|m| next.suits(m, name) && next.is_able(m)),
         Fate::Blocked => true,
     };
-    facts.view.each_role().map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
+    facts.view.roles_in(scope).map(|role| &role.name).chain(&new).filter(waits).cloned().collect()
 }
 
 /// Whether a requested role has no working owner. Unlike in [`waiting_roles`], the requesting
@@ -163,7 +162,8 @@ pub(crate) fn has_idle_role(
     condemned: &[MemberId],
 ) -> bool {
     let requests = facts.view.requests_after(change);
-    let next = Assigner::new(facts, change, &requests, tracker);
+    let scope = Scope::All;
+    let next = Assigner::new(facts, change, &requests, tracker, &scope);
     let new = next.new_roles();
     let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
     // Also count owners that the caller judges unable to work (`condemned`), as too few voters
@@ -180,6 +180,8 @@ struct Assigner<'a> {
     facts: &'a Facts,
     change: &'a Change,
     tracker: &'a RoleTracker,
+    /// The roles that it may be asked about.
+    scope: &'a Scope,
     records: Vec<&'a Member>,
     requests: &'a RequestTable,
     counts: SmallMap<&'a str, u16>,
@@ -193,16 +195,62 @@ impl<'a> Assigner<'a> {
         change: &'a Change,
         requests: &'a RequestTable,
         tracker: &'a RoleTracker,
+        scope: &'a Scope,
     ) -> Self {
         let records: Vec<&Member> =
             facts.view.records().filter_map(|m| facts.view.member_after(change, &m.id)).collect();
-        let wishes = records.iter().flat_map(|m| &m.roles).filter(|wish| wish.shards.is_some());
+        let wishes = records.iter().copied().flat_map(Member::group_wishes);
         let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
         let count = |group| Some((group, shard_count(&facts.view, records.iter().copied(), group)?));
         let counts = groups.into_iter().filter_map(count).collect();
-        let rankings = Ranking::all(&facts.view, &records, requests, facts.schedule_clock_ms());
+        let rankings = Ranking::all(&facts.view, &records, requests, scope, facts.schedule_clock_ms());
         let stale_versions = OnceCell::new();
-        Self { facts, change, tracker, records, requests, counts, rankings, stale_versions }
+        Self { facts, change, tracker, scope, records, requests, counts, rankings, stale_versions }
+    }
+
+    /// Decides the fate of the roles in the scope and of the `new` ones, and gives the open ones an owner.
+    fn draft<'n>(&'n self, new: &'n BTreeSet<String>, loads: Loads<'n>, moves: &[Move]) -> Draft<'n> {
+        let view = &self.facts.view;
+        let mut draft = Draft { loads, ..Draft::default() };
+        let mut open = Vec::new();
+        let known = view.roles_in(self.scope).map(|role| role.name.as_str());
+        for name in known.chain(new.iter().map(String::as_str)) {
+            let group = shard_of(name).map(|(group, _)| group);
+            match self.fate(name) {
+                Fate::Stays => {
+                    let Some(role) = view.role(name) else { continue };
+                    let Some(owner) = role.member() else {
+                        draft.blocked_groups.extend(group);
+                        continue;
+                    };
+                    let to = self.successor(role, moves).or_else(|| self.challenger(name, owner));
+                    if to != role.to {
+                        draft.changes.insert(name, RoleChange::to(name, to));
+                    }
+                    draft.loads.add(name, to.unwrap_or(owner));
+                    let kept = Held { role: name, owner, since: role.since, to };
+                    draft.scheduled.extend(self.rankings.get(name).and_then(|it| it.schedule).map(|_| kept));
+                    if let Some(group) = group {
+                        draft.shards.entry(group).or_default().push(kept);
+                    }
+                }
+                Fate::Blocked => {
+                    draft.blocked_groups.extend(group);
+                    draft.changes.insert(name, RoleChange::owner(name, Owner::Blocked));
+                }
+                Fate::Open => open.push(name),
+            }
+        }
+        for name in open {
+            if let Some(owner) = self.choose(&draft.loads, moves, name) {
+                draft.loads.add(name, owner);
+                draft.changes.insert(name, RoleChange::owner(name, Owner::Member(owner)));
+            } else if view.role(name).is_some_and(|role| role.owner != Owner::Free || self.is_abandoned(name))
+            {
+                draft.changes.insert(name, RoleChange::owner(name, Owner::Free));
+            }
+        }
+        draft
     }
 
     /// Whether the change withdraws the last request for a lock. A view drops unwanted roles only
@@ -212,9 +260,16 @@ impl<'a> Assigner<'a> {
         self.records.iter().all(|m| m.cover(name).is_none()) && self.facts.view.is_lock(name)
     }
 
-    /// Returns the requested roles that the view lacks, as many as fit.
+    /// Returns the requested roles in the scope that the view lacks, as many as fit.
     fn new_roles(&self) -> BTreeSet<String> {
         let view = &self.facts.view;
+        let room = ROLES_MAX.saturating_sub(view.role_count());
+        if let Some(names) = self.scope.names() {
+            let is_requested =
+                |name: &str| self.records.iter().any(|m| m.request_index((false, name)).is_some());
+            let new = names.iter().filter(|name| view.role(name).is_none() && is_requested(name));
+            return new.take(room).cloned().collect();
+        }
         let mut new = BTreeSet::new();
         let single = self.records.iter().flat_map(|m| &m.roles).filter(|wish| wish.shards.is_none());
         new.extend(single.filter(|wish| view.role(&wish.role).is_none()).map(|wish| wish.role.clone()));
@@ -224,7 +279,6 @@ impl<'a> Assigner<'a> {
                 new.extend(shards.filter(|role| view.role(role).is_none()));
             }
         }
-        let room = ROLES_MAX.saturating_sub(view.role_count());
         new.into_iter().take(room).collect()
     }
 
@@ -375,7 +429,7 @@ impl<'a> Assigner<'a> {
         line.is_some_and(|line| stale().contains(&(line.crontab, line.version)))
     }
 
-    fn spread<'j>(&self, jobs: &[Held<'j>]) -> Vec<(&'j str, MemberId)> {
+    fn spread<'j>(&self, jobs: &[Held<'j>]) -> Spreading<'j> {
         let Self { facts, requests, tracker, .. } = *self;
         Spread { facts, records: &self.records, requests }.moves(jobs, |member, role| {
             let owner = facts.view.owner_record(role);

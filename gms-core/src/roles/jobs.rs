@@ -15,17 +15,15 @@
 mod commands;
 mod standbys;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::crontab::CRONTAB_PREFIX;
-use crate::model::job::{Cause, Class, JobUpdate, Progress, RoleMark};
+use crate::model::crontab::{CRONTAB_PREFIX, Hold};
+use crate::model::job::{Cause, Class, JobUpdate, Progress, RoleMark, Terms};
 use crate::model::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::time::Timestamp;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};
 use crate::view::requests::RequestTable;
 use crate::view::table::{Move, Owner, RoleChange};
@@ -73,7 +71,36 @@ pub(crate) fn job_rows(
         jobs.extend(restored);
         terms = Some(inherited);
     }
-    let mut rows = view.job_rows(&jobs);
+    encode(view, change, &jobs, terms)
+}
+
+/// Like [`job_rows`], but only for these `names`, and for a change that assigns no job. Returns `None`
+/// if more than runs would change, because a crontab's other jobs may then follow.
+pub(super) fn run_rows(facts: &Facts, change: &Change, names: &BTreeSet<String>) -> Option<Vec<RoleChange>> {
+    let view = &facts.view;
+    let requests = &view.requests_after(change);
+    let mut all: BTreeMap<&str, JobInputs<'_>> = BTreeMap::new();
+    for role in names.iter().filter(|role| view.remembered_job(role).is_some()) {
+        for (member, update) in requests.updates_of(role) {
+            all.entry(role).or_default().updates.insert(member, *update);
+        }
+    }
+    let jobs =
+        if all.is_empty() { Vec::new() } else { NextJobs::new(facts, change, requests, &[]).changes(&all) };
+    let changes_only_runs = |job: &JobChange| {
+        let (Some(old), Some((class, mark))) = (view.remembered_job(&job.role), &job.state) else {
+            return false;
+        };
+        // The end of a pause also ends a crontab's hold.
+        let is_free = mark.listing.is_none_or(|listing| listing.hold == Hold::Free);
+        is_free && old.class == *class && old.mark.as_ref().is_some_and(|old| old.differs_only_in_runs(mark))
+    };
+    jobs.iter().all(changes_only_runs).then(|| encode(view, change, &within_limits(view, jobs), view.terms()))
+}
+
+/// Returns the rows for `jobs`, and for the durability setting if `change` alters `terms`.
+fn encode(view: &View, change: &Change, jobs: &[JobChange], terms: Option<Terms>) -> Vec<RoleChange> {
+    let mut rows = view.job_rows(jobs);
     let is_schedule = |job: &JobChange| matches!(job.state, Some((Class::Schedule, _)));
     if terms.is_some() || jobs.iter().any(is_schedule) || view.has_own_schedules() {
         let new = view.terms_after(change, terms.unwrap_or_default(), next_token(view));
@@ -98,10 +125,8 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[(&st
     for (role, had_standby) in inherited {
         all.entry(role).or_default().inherited = Some(*had_standby);
     }
-    let mut records = Vec::new();
     for old in view.records() {
         let new = view.member_after(change, &old.id);
-        records.extend(new);
         // A departing member may have sent its last result.
         let newest = if new.is_some() { requests } else { view.requests() };
         for (role, update) in newest.of(&old.id).updates() {
@@ -112,32 +137,11 @@ fn update_jobs(facts: &Facts, change: &Change, moves: &[Move], inherited: &[(&st
             quit.for_each(|role| all.entry(role).or_default().quitters.push(old.id));
         }
     }
-    let joiners = change.joined.iter().map(|m| &**m);
-    let hosts = records.iter().copied().chain(joiners).filter(|m| !m.roles.is_empty()).collect();
-    let edits = Edits::new(view);
-    let mut next = NextJobs { facts, change, records, hosts, requests, moves, edits };
+    let mut next = NextJobs::new(facts, change, requests, moves);
     for role in next.new_standbys() {
         all.entry(role).or_default().gains_standby = true;
     }
-    let mut changes = Vec::new();
-    for (role, inputs) in all.iter().filter(|(role, _)| is_name(role)) {
-        let state = next.state(role, inputs);
-        let old = view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
-        if old != state.as_ref().map(|(class, mark)| (*class, Some(mark))) {
-            next.edits.note(role, state.as_ref().and_then(|(_, mark)| mark.progress));
-            changes.push(JobChange { role: (*role).to_owned(), state });
-        }
-    }
-    within_limits(view, crontabs::follow(facts, change, next_token(view), changes))
-}
-
-/// Returns when the first proposed run comes due, at most one member timeout from now.
-pub(super) fn next_slot_due(facts: &Facts) -> Option<Timestamp> {
-    let updates = facts.view.records().flat_map(|m| facts.view.requests().of(&m.id).updates().values());
-    let entries = updates.filter_map(|update| update.entry);
-    let waits = entries
-        .filter_map(|entry| entry.action.due_ms()?.checked_sub(clock_ms(facts)).filter(|wait| *wait > 0));
-    waits.min().map(|wait| facts.now + Duration::from_millis(wait).min(facts.timing().member_timeout))
+    within_limits(view, crontabs::follow(facts, change, next_token(view), next.changes(&all)))
 }
 
 fn clock_ms(facts: &Facts) -> u64 {
@@ -156,7 +160,29 @@ struct NextJobs<'a> {
     edits: Edits<'a>,
 }
 
-impl NextJobs<'_> {
+impl<'a> NextJobs<'a> {
+    fn new(facts: &'a Facts, change: &'a Change, requests: &'a RequestTable, moves: &'a [Move]) -> Self {
+        let view = &facts.view;
+        let records: Vec<&Member> = view.records().filter_map(|m| view.member_after(change, &m.id)).collect();
+        let joiners = change.joined.iter().map(|m| &**m);
+        let hosts = records.iter().copied().chain(joiners).filter(|m| !m.roles.is_empty()).collect();
+        Self { facts, change, records, hosts, requests, moves, edits: Edits::new(view) }
+    }
+
+    /// Returns the new state of each job that these inputs change, sorted by name.
+    fn changes(&mut self, all: &BTreeMap<&'a str, JobInputs<'_>>) -> Vec<JobChange> {
+        let mut changes = Vec::new();
+        for (role, inputs) in all.iter().filter(|(role, _)| is_name(role)) {
+            let state = self.state(role, inputs);
+            let old = self.facts.view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
+            if old != state.as_ref().map(|(class, mark)| (*class, Some(mark))) {
+                self.edits.note(role, state.as_ref().and_then(|(_, mark)| mark.progress));
+                changes.push(JobChange { role: (*role).to_owned(), state });
+            }
+        }
+        changes
+    }
+
     /// The state of a job after the change, if the view is to remember it.
     fn state(&self, role: &str, inputs: &JobInputs<'_>) -> Option<(Class, RoleMark)> {
         let view = &self.facts.view;

@@ -17,6 +17,7 @@ use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Trouble};
 use crate::model::refusals::ScheduleConflict;
 use crate::model::request::shard_of;
+use crate::model::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::view::View;
 use crate::view::requests::RequestTable;
@@ -106,16 +107,29 @@ impl<'a> Ranking<'a> {
         Self { candidates, schedule, has_room, wrong_clocks }
     }
 
-    /// Ranks the candidates of each role for which some candidate has options or a report.
+    /// Ranks the candidates of each role in `scope` for which some candidate has options or a report.
     pub(super) fn all(
         view: &View,
         records: &[&'a Member],
         requests: &'a RequestTable,
+        scope: &'a Scope,
         now_ms: u64,
     ) -> SmallMap<&'a str, Self> {
-        let described =
-            records.iter().flat_map(|m| requests.named(m)).filter(|(.., it)| it.candidates.is_some());
-        let roles: BTreeSet<&str> = described.map(|(_, role, _)| role).collect();
+        let is_described = |record: &Member, role: &str| {
+            let request =
+                record.job_index(role).and_then(|index| requests.of(&record.id).by_wish().get(&index));
+            request.is_some_and(|it| it.candidates.is_some())
+        };
+        let roles: BTreeSet<&str> = if let Some(names) = scope.names() {
+            names
+                .iter()
+                .map(String::as_str)
+                .filter(|role| records.iter().any(|m| is_described(m, role)))
+                .collect()
+        } else {
+            let all = records.iter().flat_map(|m| requests.named(m));
+            all.filter(|(.., it)| it.candidates.is_some()).map(|(_, role, _)| role).collect()
+        };
         roles
             .into_iter()
             .map(|role| (role, Self::of(view, records.iter().copied(), requests, role, Some(now_ms))))

@@ -87,6 +87,15 @@ pub(super) struct Spread<'a> {
     pub(super) requests: &'a RequestTable,
 }
 
+/// The result of [`Spread::moves`].
+#[derive(Default)]
+pub(super) struct Spreading<'j> {
+    /// The jobs that should move now, each with its new member.
+    pub(super) moves: Vec<(&'j str, MemberId)>,
+    /// Whether any job has a better host, even if it can't move now.
+    pub(super) is_uneven: bool,
+}
+
 impl Spread<'_> {
     /// Which of the `jobs` should move to which member. Each move narrows a difference, so the
     /// moves come to an end.
@@ -95,12 +104,12 @@ impl Spread<'_> {
         &self,
         jobs: &[Held<'j>],
         may_take: impl Fn(&Member, &str) -> bool,
-    ) -> Vec<(&'j str, MemberId)> {
-        let mut moves = Vec::new();
+    ) -> Spreading<'j> {
+        let mut spreading = Spreading::default();
         if jobs.len() < 2 {
-            return moves;
+            return spreading;
         }
-        let Some(now_ms) = self.facts.cluster_time_ms() else { return moves };
+        let Some(now_ms) = self.facts.cluster_time_ms() else { return spreading };
         let (mut loads, mut leaving) =
             (SmallMap::<HostKey, usize>::new(), SmallMap::<MemberId, usize>::new());
         for job in jobs {
@@ -112,7 +121,10 @@ impl Spread<'_> {
         for job in jobs.iter().filter(|job| job.to.is_none()) {
             let may_move = leaving[&job.owner] < MOVES_MAX
                 && self.facts.view.job_state(job.role).is_some_and(|mark| self.may_move(mark, now_ms));
-            let Some((from, own)) = may_move.then(|| self.holder(job)).flatten() else { continue };
+            if spreading.is_uneven && !may_move {
+                continue;
+            }
+            let Some((from, own)) = self.holder(job) else { continue };
             let load = |host: &HostKey| loads.get(host).copied().unwrap_or(0);
             let takers = self.records.iter().filter_map(|record| {
                 let (host, candidacy) = self.successor(job, record)?;
@@ -120,12 +132,16 @@ impl Spread<'_> {
                     .then_some(host)
             });
             let Some(to) = takers.min_by_key(load) else { continue };
+            spreading.is_uneven = true;
+            if !may_move {
+                continue;
+            }
             *loads.entry(from).or_default() -= 1;
             *loads.entry(to).or_default() += 1;
             *leaving.entry(job.owner).or_default() += 1;
-            moves.push((job.role, to.0));
+            spreading.moves.push((job.role, to.0));
         }
-        moves
+        spreading
     }
 
     /// Whether the job with this state can move now without disturbing a run.

@@ -46,7 +46,7 @@ impl Fixture {
 
     /// Returns the role assignments that go with `change`.
     pub(crate) fn assign(&self, change: &Change) -> Vec<RoleChange> {
-        assign(&self.facts, change, &self.tracker, &self.moves)
+        assignment::assign(&self.facts, change, &self.tracker, &self.moves).changes
     }
 
     pub(crate) fn install(&mut self, change: Change) {

@@ -8,21 +8,24 @@
 //! lost each role, and which client programs have reported that they stopped. It also schedules a
 //! recheck when time alone may free a role.
 //!
+//! It also collects the roles that the next recheck and the next [plan](super::plan()) must look at.
+//!
 //! A member that skipped a view can't know a blocked role's last owner, so it waits the full time.
 
 use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
+use crate::model::job::JobUpdate;
+use crate::model::scope::Scope;
 use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::time::Timestamp;
 use crate::view::table::{Owner, Role};
-use crate::view::{View, ViewId};
+use crate::view::{Change, Digest, View, ViewId};
 
 use super::absence::{Absences, is_heard};
-use super::jobs::next_slot_due;
 use super::restore::Restorer;
 use super::spread::Steadiness;
 
@@ -52,6 +55,21 @@ pub(crate) struct RoleTracker {
     /// When to recheck, if the next heartbeat may be too late.
     recheck_at: Option<Timestamp>,
     is_due: bool,
+    /// The roles that views have touched since the last recheck, and those that time may soon change.
+    unchecked: Scope,
+    /// The roles that were rechecked since the last plan.
+    unplanned: Scope,
+    /// The result of the last plan.
+    planned: Planned,
+}
+
+/// What a plan of the roles leaves for the next one.
+#[derive(Debug, Default)]
+pub(crate) struct Planned {
+    /// If the plan changes a role: the digest of its view, and the roles that it has looked at.
+    pub(super) proposal: Option<(Digest, Scope)>,
+    /// Whether scheduled jobs were spread unevenly, as of the last plan of all roles.
+    pub(super) is_uneven: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +96,18 @@ impl RoleTracker {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, old: Option<&View>) {
         let view = &facts.view;
         self.restorer.handle_view_installed(facts);
-        self.steadiness.follow(facts);
+        // Only voters recheck and plan, so others need not compare the views.
+        let old_as_voter = old.filter(|_| view.is_voter(&facts.me.id));
+        let touched = old_as_voter.map_or(Scope::All, |old| view.touched_since(old));
+        if touched == Scope::All {
+            self.steadiness.follow(facts);
+        }
+        self.unchecked.merge(&touched);
+        // If another change has won, the work of our proposal is still to be done.
+        if let Some((_, scope)) = self.planned.proposal.take().filter(|(digest, _)| *digest != view.digest())
+        {
+            self.unplanned.merge(&scope);
+        }
         let r = facts.timing().removal_silence();
         let settled = self.recent.iter().take_while(|(_, at)| facts.now.since(*at) >= r).count();
         self.settled = self.recent.drain(..settled).map(|(id, _)| id).next_back().unwrap_or(self.settled);
@@ -132,9 +161,49 @@ impl RoleTracker {
         self.lapsed.insert(member, shown.min(self.expected(facts)));
     }
 
-    /// Notes the roles that are `waiting` for the next view. `voted_at` says when this member voted
-    /// for a change.
-    pub(crate) fn recheck(&mut self, facts: &Facts, waiting: Vec<String>, voted_at: Option<Timestamp>) {
+    /// Makes the next recheck look at all roles, as time may have changed any of them.
+    pub(crate) fn mark_all(&mut self) {
+        self.unchecked = Scope::All;
+    }
+
+    /// Returns the roles to recheck, if `change` has the records that members have asked for.
+    pub(crate) fn scope_of_recheck(&self, facts: &Facts, change: &Change) -> Scope {
+        let mut scope = self.unchecked.clone();
+        if scope != Scope::All {
+            scope.merge(&facts.view.touched_by(change));
+        }
+        scope
+    }
+
+    /// Returns the roles to plan for `change`.
+    pub(super) fn scope_of_plan(&self, facts: &Facts, change: &Change) -> Scope {
+        let mut scope = self.scope_of_recheck(facts, change);
+        scope.merge(&self.unplanned);
+        if let Some((_, proposed)) = &self.planned.proposal {
+            scope.merge(proposed);
+        }
+        scope
+    }
+
+    pub(crate) fn handle_planned(&mut self, planned: Planned) {
+        self.unplanned = Scope::NONE;
+        self.planned = planned;
+    }
+
+    pub(super) const fn is_uneven(&self) -> bool {
+        self.planned.is_uneven
+    }
+
+    /// Notes which roles in `scope` are `waiting` for the next view. `voted_at` says when this member
+    /// voted for a change.
+    pub(crate) fn recheck(
+        &mut self,
+        facts: &Facts,
+        scope: &Scope,
+        waiting: Vec<String>,
+        voted_at: Option<Timestamp>,
+    ) {
+        self.unplanned.merge(scope);
         self.is_due = facts.view.has_roles();
         let known = std::mem::take(&mut self.waiting);
         if !self.is_due {
@@ -146,15 +215,59 @@ impl RoleTracker {
         // Once a voter has voted for a change, it renews the leases of only those owners that voted
         // for it too. Others lose their leases if the view stays undecided, so that is urgent too.
         self.waiting_since = self.waiting.values().copied().chain(voted_at).min();
-        let is_calm = self.waiting_since.is_none()
-            && self.is_settled(facts, ViewId::NONE.next())
-            && facts.view.each_role().all(|role| is_calm(facts, role));
+        self.unchecked = self.roles_in_doubt(facts, scope);
+        let is_calm = self.waiting_since.is_none() && self.unchecked == Scope::NONE;
+        let next_slot_due = self.watch_proposed_runs(facts, scope);
         // A recheck that was planned for a scheduled run may be a whole member timeout away.
         let latest = facts.now + facts.timing().request_interval();
         let planned = self.recheck_at.filter(|at| *at > facts.now);
         let soon = (!is_calm).then(|| planned.map_or(latest, |at| at.min(latest)));
-        self.recheck_at =
-            soon.into_iter().chain(next_slot_due(facts)).chain(self.next_unblocking(facts)).min();
+        self.recheck_at = soon.into_iter().chain(next_slot_due).chain(self.next_unblocking(facts)).min();
+    }
+
+    /// Returns the roles in `scope` that wait, or that time alone may soon change. Trouble with a job
+    /// may spread to others, so only locks are named.
+    fn roles_in_doubt(&self, facts: &Facts, scope: &Scope) -> Scope {
+        if !self.is_settled(facts, ViewId::NONE.next()) {
+            return Scope::All;
+        }
+        let mut in_doubt = Scope::NONE;
+        let uneasy = facts.view.roles_in(scope).filter(|role| !is_calm(facts, role)).map(|role| &role.name);
+        for name in uneasy.chain(self.waiting.keys()) {
+            if facts.view.is_job(name) {
+                return Scope::All;
+            }
+            in_doubt.add(name);
+        }
+        in_doubt
+    }
+
+    /// Keeps the jobs in `scope` marked whose owner waits for a run. Returns when the first of these
+    /// comes due, at most one member timeout from now.
+    fn watch_proposed_runs(&mut self, facts: &Facts, scope: &Scope) -> Option<Timestamp> {
+        let view = &facts.view;
+        let mut updates: Vec<(&String, &JobUpdate)> = Vec::new();
+        if let Some(names) = scope.names() {
+            for job in names.iter().filter(|name| view.remembered_job(name).is_some()) {
+                updates.extend(view.requests().updates_of(job).map(|(_, update)| (job, update)));
+            }
+        } else {
+            updates.extend(view.requests().all_updates());
+        }
+        let now_ms = facts.schedule_clock_ms();
+        let mut waits = Vec::new();
+        for (job, update) in updates {
+            let Some(entry) = update.entry else { continue };
+            let Some(due_ms) = entry.action.due_ms() else { continue };
+            let wait_ms = due_ms.saturating_sub(now_ms);
+            // A run that is due may still wait, for example for another version of its line.
+            let progress = view.job_state(job).and_then(|mark| mark.progress);
+            if wait_ms > 0 || progress.is_some_and(|it| it.version == entry.after) {
+                self.unchecked.add(job);
+            }
+            waits.extend((wait_ms > 0).then(|| Duration::from_millis(wait_ms)));
+        }
+        Some(facts.now + waits.into_iter().min()?.min(facts.timing().member_timeout))
     }
 
     /// Returns when the next blocked role has waited R. The periodic recheck alone would be late.
@@ -169,8 +282,9 @@ impl RoleTracker {
         Some(*installed_at + facts.timing().removal_silence())
     }
 
-    /// Schedules an immediate recheck, if this member is a voter and the view has roles.
+    /// Schedules an immediate recheck of all roles, if this member is a voter and the view has any.
     pub(crate) fn recheck_now(&mut self, facts: &Facts) {
+        self.mark_all();
         if facts.view.has_roles() && facts.view.is_voter(&facts.me.id) {
             self.recheck_at = Some(facts.now);
         }
@@ -257,6 +371,7 @@ fn is_calm(facts: &Facts, role: &Role) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use crate::model::scope::Scope;
     use crate::roles::RoleWish;
     use crate::roles::testing::Fixture;
 
@@ -265,7 +380,7 @@ mod tests {
         let mut test = Fixture::new(3, &RoleWish::new("job"));
         let now = test.facts.now;
         test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
-        test.tracker.recheck(&test.facts, Vec::new(), Some(now));
+        test.tracker.recheck(&test.facts, &Scope::All, Vec::new(), Some(now));
         assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().request_interval()));
     }
 }

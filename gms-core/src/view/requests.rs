@@ -94,6 +94,16 @@ impl RequestTable {
         })
     }
 
+    /// Returns the members' updates for one job.
+    pub(crate) fn updates_of(&self, role: &str) -> impl Iterator<Item = (MemberId, &JobUpdate)> {
+        self.0.keys().filter_map(move |member| Some((*member, self.of(member).updates().get(role)?)))
+    }
+
+    /// Returns the members' updates for all jobs.
+    pub(crate) fn all_updates(&self) -> impl Iterator<Item = (&String, &JobUpdate)> {
+        self.0.keys().flat_map(|member| self.of(member).updates())
+    }
+
     /// Returns the roles that `new` may affect. `old` is the version that this table holds.
     pub(crate) fn touched(&self, old: &Member, new: &Arc<Member>) -> Cow<'_, Scope> {
         match self.as_successor(new) {

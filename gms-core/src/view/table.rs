@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, MemberId};
 use crate::model::request::{shard_names, shard_of};
+use crate::model::scope::Scope;
 use crate::model::token::Token;
 use crate::wire::v2::is_job_row;
 
@@ -95,6 +96,13 @@ impl View {
     /// As [`View::roles`], without the copy.
     pub(crate) fn each_role(&self) -> impl Iterator<Item = &Role> + Clone {
         self.roles.iter_from(self.roles.job_row_count())
+    }
+
+    /// Returns the roles in `scope`, in the order of their names.
+    pub(crate) fn roles_in<'a>(&'a self, scope: &'a Scope) -> impl Iterator<Item = &'a Role> {
+        let all = scope.names().is_none().then(|| self.each_role());
+        let names = scope.names().into_iter().flatten();
+        all.into_iter().flatten().chain(names.filter_map(|name| self.role(name)))
     }
 
     pub(crate) fn role_count(&self) -> usize {

@@ -79,6 +79,7 @@ impl Fixture {
             verdicts: &self.verdicts.iter().map(|(member, verdict)| (member, verdict)).collect::<Vec<_>>(),
             admissible: &|| self.admissible.clone(),
             roles: &self.roles,
+            planned: &Cell::new(None),
             voters: &Voters::default(),
             last_seated: Timestamp::ZERO,
             proof_expected_until: self.proof_expected_until,

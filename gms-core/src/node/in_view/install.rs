@@ -7,6 +7,7 @@
 //! The hard case is a voter that leaves. If the proposer died, the others might still need its
 //! vote. So leavers get the view only after a majority has confirmed it with `Installed`.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use crate::event::{Event, ExclusionCause, StopReason, Subject, ViewChange};
@@ -282,11 +283,13 @@ impl InView {
         self.roles.voters_behind_cuts =
             self.facts.view.voters().map(|voter| voter.id).filter(|id| health.is_doubtful(id)).collect();
         let verdicts = health.verdicts().filter(|(_, verdict)| !verdict.is_outdated(&self.facts));
+        let planned = Cell::new(None);
         let agenda = Agenda {
             requests: &self.requests,
             verdicts: &verdicts.collect::<Vec<_>>(),
             admissible: &|| self.admission.admissible(&self.facts),
             roles: &self.roles,
+            planned: &planned,
             voters: &self.voters,
             replica_step,
             last_seated: self.last_seated,
@@ -294,6 +297,9 @@ impl InView {
             check_ends_before: &|limit| health.latest_check_end_before(&self.facts, limit),
         };
         let decided = self.agreement.advance(&self.facts, agenda, out);
+        if let Some(planned) = planned.take() {
+            self.roles.handle_planned(planned);
+        }
         self.roles.rechecked();
         if let Some(change) = decided {
             self.decide(&change, out);
