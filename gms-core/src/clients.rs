@@ -36,6 +36,7 @@ use crate::model::token::Token;
 use crate::node::Node;
 use crate::roles::{Entry, OptionError, Report};
 use crate::time::Timestamp;
+use crate::view::View;
 
 use claim::{Claim, ClientLease, valid_turn};
 use queue::Queue;
@@ -395,25 +396,31 @@ impl Clients {
         self.close(node, id)
     }
 
-    /// Notifies the clients whose schedule or reason for waiting has changed with the view.
-    fn follow_wait_statuses(&mut self, node: &Node) {
-        let Some(view) = node.view() else { return };
-        let (scheduled, mut changed) = (view.scheduled_roles(), Vec::new());
-        for (id, claim) in &mut self.claims {
-            // Most views are about other names, and must cost a plain role next to nothing.
-            let may_differ = claim.request.kind.is_lock
+    /// Returns the claims whose wait status may depend on any role of `view`.
+    fn sensitive_claims(&self, view: &View) -> Vec<ClaimId> {
+        let scheduled = view.scheduled_roles();
+        // Most views are about other names, and must cost a plain role next to nothing.
+        let sensitive = self.claims.iter().filter(|(_, claim)| {
+            claim.request.kind.is_lock
                 || claim.request.shards.is_some()
                 || claim.request.schedule().is_some()
                 || scheduled.contains(claim.request.name.as_str())
-                || claim.wait_status != (None, None);
-            if may_differ && claim.refresh_wait_status(node) {
-                changed.push(*id);
+                || claim.wait_status != (None, None)
+        });
+        sensitive.map(|(id, _)| *id).collect()
+    }
+
+    /// Notifies those of these clients whose schedule or reason for waiting has changed with the view.
+    fn follow_wait_statuses(&mut self, node: &Node, ids: Vec<ClaimId>) {
+        for id in ids {
+            let claim = self.claims.get_mut(&id).expect("the caller has just found it");
+            if claim.refresh_wait_status(node) {
                 // Clients may disagree on a job's schedule. The one that the cluster uses decides
                 // which of them are eligible, so rank them again.
                 self.dirty.extend(claim.request.is_job().then(|| claim.request.name.clone()));
+                self.announce(id);
             }
         }
-        changed.into_iter().for_each(|id| self.announce(id));
     }
 
     /// Handles expired timers and the effects of earlier calls.
@@ -480,8 +487,16 @@ impl Clients {
             let notified = self.claims.iter().filter(|(_, claim)| !claim.request.is_own_role());
             notified.map(|(id, _)| *id).collect::<Vec<_>>().into_iter().for_each(|id| self.announce(id));
         }
-        let Some(view) = node.view().filter(|view| view.token() != self.view) else { return is_new };
+        let Some(view) = node.view().filter(|view| view.token() != self.view).cloned() else { return is_new };
+        let is_forced = self.view == Token::NONE;
         self.view = view.token();
+        let touched = node.take_touched_roles();
+        if let Some(names) = touched.names().filter(|_| !is_forced) {
+            let queues = names.iter().filter_map(|name| self.queues.get(name));
+            let ids = queues.flat_map(|queue| queue.claims.iter().copied()).collect();
+            self.follow_wait_statuses(node, ids);
+            return true;
+        }
         // A shard that was expected here may have gone elsewhere.
         let shared = self.queues.iter().filter(|(_, queue)| queue.shards.is_some() && queue.claims.len() > 1);
         self.dirty.extend(shared.map(|(name, _)| name.clone()));
@@ -489,11 +504,11 @@ impl Clients {
             .claims
             .iter()
             .filter(|(_, claim)| !claim.request.is_own_role())
-            .filter_map(|(id, claim)| Some((*id, refusals::conflict(view, &claim.request)?)));
+            .filter_map(|(id, claim)| Some((*id, refusals::conflict(&view, &claim.request)?)));
         for (id, conflict) in conflicts.collect::<Vec<_>>() {
             self.end(node, id, conflict);
         }
-        self.follow_wait_statuses(node);
+        self.follow_wait_statuses(node, self.sensitive_claims(&view));
         true
     }
 

@@ -1,18 +1,23 @@
 //! A heartbeat received and a heartbeat sent take no memory of the heap, once a member has heard of everybody.
+//! And a lock or an operator's command does next to no work for the idle jobs beside it.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use allocation_counter::{AllocationInfo, measure};
-use gms_core::Timestamp;
+use gms_core::clients::{ClaimId, ClaimRequest};
 use gms_core::config::Config;
+use gms_core::engine::{self, ClaimCall, ClaimRelease, Engine, Setup, Update};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::input::{Input, ReplyHandle};
 use gms_core::protocol::message::{
     Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Head, Installation,
 };
 use gms_core::protocol::{Node, Output, Past};
+use gms_core::roles::Order;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::view::{Founding, View};
+use gms_core::{RoleOptions, Timestamp};
 
 /// Rounds after which the memory of send times and of outputs has its final size.
 const ROUNDS_TO_WARM_UP: u64 = 60;
@@ -126,7 +131,7 @@ impl Stage {
             .collect();
         measure(|| {
             for (from, datagram) in arrivals {
-                self.now = self.now + std::time::Duration::from_micros(10);
+                self.now = self.now + Duration::from_micros(10);
                 let input = Input::Datagram { from, received_at: self.now, datagram };
                 self.node.handle_input(self.now, input);
                 self.drain();
@@ -152,5 +157,74 @@ fn a_heartbeat_takes_no_memory() {
         let lease = stage.node.lease().expect("they hear each other all the time");
         assert!(lease.until > stage.now && lease.number == 1);
         assert_eq!(stage.node.view().map(|view| view.len()), Some(members));
+    }
+}
+
+/// A cluster of one member, whose own process owns scheduled jobs.
+struct Host {
+    engine: Engine,
+    now: Timestamp,
+}
+
+impl Host {
+    fn new(jobs: u64) -> Self {
+        let config = Config { allows_few_voters: true, ..Config::new("test") };
+        let setup = Setup::new(config, Endpoint::single(address(1)));
+        let now = Timestamp::from_millis(1_000);
+        let mut host = Self { engine: Engine::new(now, setup, member(1).id, 1).expect("a valid setup"), now };
+        host.engine.handle(now, engine::Input::Update(Update::WallClock(1 << 50)));
+        host.run(Duration::from_secs(10));
+        for n in 0..jobs {
+            let options = RoleOptions::new().schedule("0 0 1 1 *");
+            host.engine.open_own_job(host.now, ClaimId(n), format!("job-{n}"), options).expect("it has room");
+        }
+        host.run(Duration::from_secs(2));
+        assert_eq!(host.engine.node().view().map(|view| view.role_marks().count() as u64), Some(jobs));
+        host
+    }
+
+    fn run(&mut self, span: Duration) {
+        let end = self.now + span;
+        loop {
+            self.engine.handle(self.now, engine::Input::Timeout);
+            self.engine.advance(self.now);
+            while let Some(output) = self.engine.poll_output(self.now) {
+                let engine::Output::Claim(id, Ok(state)) = output else { continue };
+                let turns = state.turns.into_iter().map(|turn| (turn.role, turn.token)).collect();
+                self.engine.call_claim(self.now, id, ClaimCall::Renew(turns)).expect("the claim is open");
+            }
+            let Some(next) = self.engine.poll_timeout().filter(|next| *next <= end) else { return };
+            self.now = self.now.max(next);
+        }
+    }
+
+    fn take_lock(&mut self, id: ClaimId) {
+        // This name sorts first, and so renumbers all other requests.
+        self.engine.open_claim(self.now, id, ClaimRequest::lock("a")).expect("the name is free");
+        self.run(Duration::ZERO);
+        assert_eq!(self.engine.release_claim(id, ClaimRelease::Closed).len(), 1);
+        self.run(Duration::ZERO);
+    }
+
+    fn order(&mut self, order: Order) {
+        self.engine.order(self.now, "job-7", order).expect("the job has a schedule");
+        self.run(Duration::ZERO);
+        assert!(matches!(self.engine.poll_order(), Some((_, Ok(_)))));
+    }
+}
+
+/// A new record copies the name of each request twice, and both actions make two records. A pass over
+/// the jobs would allocate far more.
+#[test]
+fn locks_and_orders_pass_idle_jobs_by() {
+    const MORE_JOBS: u64 = 200;
+    let [few, many] = [100, 100 + MORE_JOBS].map(|jobs| {
+        let mut host = Host::new(jobs);
+        let lock = measure(|| host.take_lock(ClaimId(jobs)));
+        let order = measure(|| host.order(Order::Pause));
+        [lock.count_total, order.count_total]
+    });
+    for (few, many) in few.into_iter().zip(many) {
+        assert!(many <= few + MORE_JOBS * 6, "{few} allocations, and {many} with {MORE_JOBS} more jobs");
     }
 }

@@ -6,13 +6,13 @@
 //! by setting its request's `done` to the token of its turn.
 //!
 //! The record's extensions have the details, by the same index: a [`Kind`] (such
-//! as lock or job) and the [`Requests`] (such as schedules and addresses).
+//! as lock or job) and a [`RoleRequest`] (such as schedules and addresses).
 
 use std::collections::BTreeMap;
 
 use crate::model::job::JobUpdate;
 use crate::model::request::{
-    Kind, MEMBER_ROLES_MAX, Requests, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_of,
+    Kind, MEMBER_ROLES_MAX, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_of,
 };
 use crate::model::scope::Scope;
 use crate::model::secret::TurnKey;
@@ -198,18 +198,5 @@ impl Member {
             extensions,
             ..*self
         }
-    }
-
-    /// Whether the record has exactly these kinds and details.
-    pub(crate) fn has_requests(&self, kinds: &[Kind], requests: &Requests) -> bool {
-        v2::has_requests(&self.extensions, kinds, requests)
-    }
-
-    /// Replaces all role requests. `kinds` must have one entry for each.
-    //= docs/protocol.md#wr-10
-    pub(crate) fn set_requests(&mut self, role_requests: Vec<RoleWish>, kinds: &[Kind], requests: &Requests) {
-        assert_eq!(role_requests.len(), kinds.len(), "a reader finds the notes after one kind for each wish");
-        self.roles = role_requests;
-        v2::write_requests(&mut self.extensions, kinds, requests);
     }
 }

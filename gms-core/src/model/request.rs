@@ -10,7 +10,6 @@
 //! A wish also releases a role. For example, an owner that has finished turn 7 sets `done` to 7.
 //! The proposer may then start a new turn, on this member or another.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,6 @@ use crate::model::token::Token;
 
 use super::candidacy::Candidacy;
 use super::identity::NAME_BYTES_MAX;
-use super::job::JobUpdate;
 
 /// The maximum number of roles in a view.
 pub const ROLES_MAX: usize = 4_096;
@@ -119,16 +117,6 @@ pub(crate) struct RoleRequest {
     pub(crate) candidates: Option<Vec<Candidacy>>,
     /// Whether the job should run for good, so that even an orderly stop is a loss.
     pub(crate) is_service: bool,
-}
-
-/// The role data that a member's record carries in addition to its list of wishes.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Requests {
-    /// The details of each wish that has any, by its index in the record.
-    pub(crate) by_wish: BTreeMap<usize, RoleRequest>,
-    /// The changes that the member requests to each job's replicated state, such as recording the
-    /// result of a run. The key is the job's name.
-    pub(crate) updates: BTreeMap<String, JobUpdate>,
 }
 
 /// The group and the number of a shard: `("tenants", 7)` for `tenants/7`.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use crate::event::{Event, Warning};
 use crate::io::{Output, RoleCommand};
 use crate::member::MemberId;
+use crate::model::scope::Scope;
 use crate::model::secret::{StoppedTurn, TurnKey};
 use crate::model::token::Token;
 use crate::roles::{self, MoveRefusal, Turns};
@@ -123,6 +124,11 @@ impl Node {
     #[cfg(feature = "runtime")]
     pub(crate) const fn has_unapplied_role_requests(&self) -> bool {
         self.followed.is_outdated
+    }
+
+    /// Takes the roles that views and calls may have changed since the last call.
+    pub(crate) const fn take_touched_roles(&mut self) -> Scope {
+        self.turns.take_visited()
     }
 
     /// Carries out what the application has asked for since the last input. Returns whether there
@@ -238,7 +244,7 @@ impl Node {
         self.turns.follow(self.now, Some(member.turn_facts()), &mut events);
         // While an update of our record is under way, collect new requests for the next one.
         if !member.awaits_record() {
-            member.want_roles(&self.turns);
+            member.want_roles(&mut self.turns);
             if self.followed.repeat_after.take() == Some(record_version(member)) {
                 member.repeat_record();
             }

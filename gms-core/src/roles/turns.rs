@@ -12,16 +12,19 @@
 //! its own application, or from clients, which are other programs that take roles through it.
 //! Either is a *candidate* for the role. A client's registration is called a *claim*.
 
+mod follow;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::event::{Event, Lease};
 use crate::member::{Member, MemberId};
 use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress, RoleMark};
+use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
 use crate::model::options::RoleOptions;
 use crate::model::request::{Kind, shard_names, shard_of};
+use crate::model::scope::Scope;
 use crate::model::secret::TurnKey;
 use crate::model::token::Token;
 use crate::time::Timestamp;
@@ -29,6 +32,8 @@ use crate::view::table::Owner;
 use crate::view::{Change, View};
 
 use super::limits::overlaps;
+use follow::LastPass;
+use record::RecordDraft;
 
 /// A turn that the application has not given up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,6 +83,14 @@ pub struct Turns {
     pub(crate) key: Option<TurnKey>,
     /// Until when a process that has flapped takes no role from a steady owner.
     pub(crate) damping_ends: Option<Timestamp>,
+    /// The roles that calls have changed since the last pass of [`Turns::follow`].
+    marked: Scope,
+    /// The roles that every pass visits.
+    watched: BTreeSet<String>,
+    /// The roles that passes have visited, until `Clients` takes them.
+    visited: Scope,
+    last_pass: Option<LastPass>,
+    draft: RecordDraft,
 }
 
 /// A group that the application wants a share of.
@@ -93,7 +106,7 @@ struct Group {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TurnFacts<'a> {
     pub(crate) me: MemberId,
-    pub(crate) view: &'a View,
+    pub(crate) view: &'a Arc<View>,
     pub(crate) lease: Option<Lease>,
     /// The change that this member has voted for.
     pub(crate) accepted: Option<&'a Change>,
@@ -144,12 +157,14 @@ impl Turns {
 
     /// Requests a role.
     pub(crate) fn take(&mut self, role: &str) {
+        self.marked.add(role);
         self.roles.entry(role.to_owned()).or_default().is_wanted = true;
         self.requested.entry(role.to_owned()).or_default();
     }
 
     /// Sets the options of a requested role or group.
     pub(crate) fn set_options(&mut self, name: &str, requested_as: RequestOptions) {
+        self.marked.add(name);
         if let Some(requested) = self.requested.get_mut(name) {
             *requested = requested_as;
         }
@@ -158,6 +173,7 @@ impl Turns {
     /// Queues a new lock request behind those made before the view with this token.
     //= docs/protocol.md#ro-11
     pub(crate) fn queue_after(&mut self, lock: &str, token: Token) {
+        self.marked.add(lock);
         if let Some(wanted) = self.roles.get_mut(lock).filter(|wanted| wanted.turn.is_none()) {
             wanted.done = wanted.done.max(token);
         }
@@ -165,6 +181,7 @@ impl Turns {
 
     /// Publishes an address until the present turn is given up.
     pub(crate) fn publish(&mut self, role: &str, address: &str) {
+        self.marked.add(role);
         if let Some(wanted) = self.roles.get_mut(role) {
             wanted.address = Some(address.to_owned());
         }
@@ -172,6 +189,7 @@ impl Turns {
 
     /// Requests a share of a group of shards.
     pub(crate) fn take_shards(&mut self, group: &str, count: u16) {
+        self.marked = Scope::All;
         self.groups.insert(group.to_owned(), Group { count, is_closed: false });
         self.requested.entry(group.to_owned()).or_default();
         for (role, wanted) in self.roles.range_mut(shard_names(group)) {
@@ -181,6 +199,7 @@ impl Turns {
 
     /// Stops taking further shards of a group.
     pub(crate) fn close_shards(&mut self, name: &str) {
+        self.marked = Scope::All;
         let Some(group) = self.groups.get_mut(name) else { return };
         group.is_closed = true;
         for (role, wanted) in self.roles.range_mut(shard_names(name)) {
@@ -190,6 +209,10 @@ impl Turns {
 
     /// Withdraws the request for a role or group. The application must have stopped working on it.
     pub(crate) fn quit(&mut self, name: &str, events: &mut Vec<Event>) {
+        self.marked.add(name);
+        if self.groups.contains_key(name) || self.wish_name(name) != name {
+            self.marked = Scope::All;
+        }
         let near = self.roles.range(shard_names(name)).map(|(role, _)| role.as_str());
         let shards = near.filter(|role| wish_name(&self.groups, role) == name);
         for role in [name].into_iter().chain(shards).map(str::to_owned).collect::<Vec<_>>() {
@@ -210,6 +233,7 @@ impl Turns {
     /// Gives a turn up, once the application has stopped working in it.
     //= docs/protocol.md#ro-5
     pub(crate) fn give_up(&mut self, role: &str, token: Token, events: &mut Vec<Event>) {
+        self.marked.add(role);
         let Some(wanted) = self.roles.get_mut(role) else { return };
         let Some(turn) = wanted.turn.take_if(|turn| turn.token == token) else { return };
         (wanted.done, wanted.address) = (wanted.done.max(token), None);
@@ -226,63 +250,6 @@ impl Turns {
                 lapsed.or_else(|| requested_as.options.candidate.candidacy.report.cause()),
             );
         }
-    }
-
-    /// Ends and starts turns to match the view and the lease. `facts` is `None` outside a view.
-    pub(crate) fn follow(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>, events: &mut Vec<Event>) {
-        self.damping_ends.take_if(|end| now >= *end);
-        if let Some(facts) = &facts {
-            self.note_shards(facts);
-        }
-        let taken = facts.as_ref().map(TurnFacts::taken).unwrap_or_default();
-        let safe = facts.map_or(Token::NONE, |facts| facts.view.safe_revision());
-        for (role, wanted) in &mut self.roles {
-            let kind = || kind_of(&self.requested, wish_name(&self.groups, role));
-            let before = events.len();
-            wanted.follow(
-                now,
-                (role, kind, self.requested.get(role)),
-                if taken.contains(role.as_str()) { None } else { facts },
-                safe,
-                events,
-            );
-            let is_claimed =
-                || self.requested.get(wish_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
-            if events.len() > before && (kind() != Kind::default() || is_claimed()) {
-                self.changed.insert(role.clone());
-                if kind().is_lock {
-                    events.truncate(before);
-                }
-            }
-        }
-        // Forget unwanted roles that have left the view. If one returns, it has a newer token
-        // anyway.
-        //= docs/protocol.md#ro-11
-        let is_in_view = |role: &str| facts.is_some_and(|facts| facts.view.role(role).is_some());
-        self.roles.retain(|role, wanted| wanted.is_wanted || wanted.turn.is_some() || is_in_view(role));
-        self.follow_reports(now, facts);
-    }
-
-    /// Remembers the shards that this member owns now. What it has never owned takes no room.
-    fn note_shards(&mut self, facts: &TurnFacts<'_>) {
-        for (name, group) in self.groups.iter().filter(|(_, group)| !group.is_closed) {
-            let shards = facts.view.shards(name);
-            let mine = shards.filter(|(shard, role)| *shard < group.count && role.member() == Some(facts.me));
-            for (_, role) in mine {
-                match self.roles.get_mut(&role.name) {
-                    Some(wanted) => wanted.is_wanted = true,
-                    None => {
-                        let wanted = Wanted { is_wanted: true, ..Wanted::default() };
-                        self.roles.insert(role.name.clone(), wanted);
-                    }
-                }
-            }
-        }
-    }
-
-    /// Returns the end time of each ended turn that the application has not given up.
-    pub(crate) fn ends(&self) -> impl Iterator<Item = Timestamp> {
-        self.roles.values().filter_map(|wanted| wanted.turn?.ended)
     }
 
     /// Returns the next claimed role whose turn has changed.
@@ -346,6 +313,7 @@ impl Turns {
 
     /// Stores a health report of the member's own application.
     pub(crate) fn report(&mut self, role: &str, report: Report) {
+        self.marked.add(role);
         if let Some(requested_as) = self.requested.get_mut(role) {
             requested_as.options.candidate.set_report(report);
         }
@@ -450,54 +418,9 @@ impl Turns {
         !self.is_damped(now) || has_damped_owner(view, role)
     }
 
-    /// When the application's candidates begin to preempt.
-    pub(crate) fn preemptions(&self) -> impl Iterator<Item = Timestamp> {
-        self.requested.values().filter_map(|requested_as| requested_as.options.candidate.preempts_at())
-    }
-
     fn update(&mut self, role: &str) -> &mut JobUpdate {
+        self.marked.add(role);
         self.updates.entry(role.to_owned()).or_default()
-    }
-
-    /// Updates the candidates' preemption timers, and drops the job updates that the view has made
-    /// obsolete.
-    fn follow_reports(&mut self, now: Timestamp, facts: Option<TurnFacts<'_>>) {
-        let me = facts.and_then(|facts| facts.view.member(&facts.me));
-        let is_able = facts.is_some_and(|facts| facts.lease.is_some()) && me.is_some_and(|me| !me.drains);
-        let is_damped = self.is_damped(now);
-        for (role, requested_as) in
-            self.requested.iter_mut().filter(|(_, t)| t.options.candidate.preempt_after.is_some())
-        {
-            let waits = self.roles.get(role).is_some_and(|wanted| wanted.turn.is_none());
-            let may_challenge = !is_damped || facts.is_some_and(|facts| has_damped_owner(facts.view, role));
-            requested_as.options.candidate.count_standby(now, is_able && waits && may_challenge);
-        }
-        let Some((TurnFacts { view, .. }, me)) = facts.zip(me) else {
-            // The last incarnation's record may have reached a view, and a command must not apply
-            // twice.
-            return self.updates.values_mut().for_each(|update| update.order = None);
-        };
-        self.updates.retain(|role, update| {
-            // Keep an applied entry until the next one replaces it, or the turn ends. Removing it
-            // would change this member's record, which takes another round of consensus.
-            let turn = view.turn_of(&me.id, role);
-            update.entry.take_if(|entry| Some(entry.turn) != turn && !is_awaited(view, role, entry));
-            let sent = view.requests().of(&me.id).updates().get(role).and_then(|sent| sent.order);
-            update.order.take_if(|order| Some(*order) == sent);
-            update.order_given_in = update.order.and(update.order_given_in);
-            update.ended.take_if(|(ended, _)| Some(*ended) != turn);
-            let is_quitting = !self.requested.contains_key(role) && me.job_index(role).is_some();
-            update.is_orphaned &= is_quitting;
-            let withdrawn = (!self.requested.contains_key(role)).then_some(me.id);
-            let is_late = |mark: &RoleMark| mark.orders.have_overtaken(update.forget_given_in, view.token());
-            update.forget = update.forget
-                && view.can_forget_without(role, withdrawn)
-                && !view.job_state(role).is_some_and(is_late);
-            update.forget_given_in = update.forget_given_in.filter(|_| update.forget);
-            update.forgets_standbys =
-                update.forgets_standbys && (is_quitting || view.has_lost_standbys(role));
-            *update != JobUpdate::default()
-        });
     }
 }
 

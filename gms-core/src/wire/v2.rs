@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::options::{is_address, is_schedule};
-use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::model::request::{Kind, RoleRequest};
 use crate::model::token::Token;
 
 use super::decode::{read_value, value_bytes};
@@ -187,28 +187,27 @@ pub(crate) fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
     Some((str::from_utf8(parts.next()?).ok()?.to_owned(), v3::read_update(parts.next()?)?))
 }
 
-pub(crate) fn write_requests(extensions: &mut Vec<Extension>, kinds: &[Kind], requests: &Requests) {
-    extensions.retain(|(number, _)| *number != REQUESTS);
-    extensions.extend(request_bytes(kinds, requests).map(|bytes| (REQUESTS, bytes)));
+/// The flags and attributes of one wish. They lack its index, so they stay valid as other wishes come and go.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct EncodedDetails {
+    flags: u8,
+    /// The weight and the addresses.
+    attributes: Vec<u8>,
+    candidates: Vec<u8>,
 }
 
-/// Whether [`write_requests`] would change nothing.
-pub(crate) fn has_requests(extensions: &[Extension], kinds: &[Kind], requests: &Requests) -> bool {
-    find(extensions, REQUESTS) == request_bytes(kinds, requests).as_deref()
-}
-
-/// Encodes the request extension. Returns `None` if there are no flags or attributes.
-fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
-    let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
-    let mut bytes: Vec<u8> =
-        kinds.iter().map(|kind| flag(kind.is_client, FLAG_CLIENT) | flag(kind.is_lock, FLAG_LOCK)).collect();
-    for (index, request) in &requests.by_wish {
+impl EncodedDetails {
+    pub(crate) fn new(kind: Kind, request: &RoleRequest) -> Self {
+        let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
         let is_scheduled = request.candidates.iter().flatten().any(|candidate| candidate.schedule.is_some());
-        bytes[*index] |= flag(request.candidates.is_some(), FLAG_DESCRIBED)
+        let flags = flag(kind.is_client, FLAG_CLIENT)
+            | flag(kind.is_lock, FLAG_LOCK)
+            | flag(request.candidates.is_some(), FLAG_DESCRIBED)
             | flag(is_scheduled, FLAG_SCHEDULED)
             | flag(request.is_service, FLAG_SERVICE);
+        let mut attributes = Vec::new();
         if let Some(weight) = request.weight {
-            write_attribute(&mut bytes, *index, ATTRIBUTE_WEIGHT, &weight.to_be_bytes());
+            write_attribute(&mut attributes, NO_WISH, ATTRIBUTE_WEIGHT, &weight.to_be_bytes());
         }
         for (address, turns) in &request.addresses {
             let mut value = vec![u8::try_from(address.len()).expect("addresses are checked on the way in")];
@@ -216,23 +215,49 @@ fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
             for (shard, token) in turns {
                 value.extend(shard.to_be_bytes().into_iter().chain(token.0.to_be_bytes()));
             }
-            write_attribute(&mut bytes, *index, ATTRIBUTE_ADDRESS, &value);
+            write_attribute(&mut attributes, NO_WISH, ATTRIBUTE_ADDRESS, &value);
         }
-    }
-    for (index, request) in &requests.by_wish {
+        let mut candidates = Vec::new();
         for candidate in request.candidates.iter().flatten() {
-            write_attribute(&mut bytes, *index, ATTRIBUTE_CANDIDATE, &v3::candidate_bytes(candidate));
+            write_attribute(&mut candidates, NO_WISH, ATTRIBUTE_CANDIDATE, &v3::candidate_bytes(candidate));
+        }
+        Self { flags, attributes, candidates }
+    }
+}
+
+/// Builds the request extension from the `details` of each wish, and `updates` from [`update_bytes`].
+/// Returns `None` if there are no flags or attributes.
+pub(crate) fn join_requests<'a>(
+    details: &[&EncodedDetails],
+    updates: impl Iterator<Item = &'a Vec<u8>>,
+) -> Option<Vec<u8>> {
+    let mut bytes: Vec<u8> = details.iter().map(|it| it.flags).collect();
+    let attributes = details.iter().map(|it| &it.attributes).enumerate();
+    let candidates = details.iter().map(|it| &it.candidates).enumerate();
+    for (index, encoded) in attributes.chain(candidates) {
+        let mut unread = encoded.as_slice();
+        while let Some((_, number, value)) = next_attribute(&mut unread) {
+            write_attribute(&mut bytes, index, number, value);
         }
     }
-    for (role, update) in &requests.updates {
-        write_attribute(&mut bytes, NO_WISH, ATTRIBUTE_UPDATE, &update_bytes(role, update));
+    for update in updates {
+        write_attribute(&mut bytes, NO_WISH, ATTRIBUTE_UPDATE, update);
     }
     bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }
 
+/// Returns `extensions` with other `requests`, which come last.
+pub(crate) fn with_request_bytes(extensions: &[Extension], requests: Option<Vec<u8>>) -> Vec<Extension> {
+    let others = extensions.iter().filter(|(number, _)| *number != REQUESTS).cloned();
+    others.chain(requests.map(|bytes| (REQUESTS, bytes))).collect()
+}
+
 fn write_attribute(bytes: &mut Vec<u8>, index: usize, number: u8, value: &[u8]) {
     let short = |n: usize| u16::try_from(n).expect("wishes and shards are limited").to_be_bytes();
-    bytes.extend([&short(index)[..], &[number], &short(value.len()), value].concat());
+    bytes.extend(short(index));
+    bytes.push(number);
+    bytes.extend(short(value.len()));
+    bytes.extend_from_slice(value);
 }
 
 /// Returns whether a row of the role table holds a job's state. NUL is the marker because role
@@ -299,5 +324,7 @@ pub(crate) fn read_terms_row(row: &str) -> Option<Terms> {
     Some(read_value(&read_row(Some(row).filter(|row| is_terms_row(row))?).2)?.0)
 }
 
+#[cfg(test)]
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;

@@ -107,10 +107,11 @@ impl InView {
     }
 
     /// Updates the record with the roles that the application wants.
-    pub(in crate::node) fn want_roles(&mut self, turns: &Turns) {
-        let record = self.own_requests.record(&self.facts);
-        if let Some(wishes) = turns.next_requests(self.facts.now, &self.turn_facts(), record) {
-            self.own_requests.amend(&self.facts, |me| wishes.write(me));
+    pub(in crate::node) fn want_roles(&mut self, turns: &mut Turns) {
+        let sent = self.own_requests.record(&self.facts);
+        let next = turns.next_record(self.facts.now, &self.turn_facts(), sent);
+        if let Some(record) = next.filter(|record| record != sent) {
+            self.own_requests.update(&self.facts, record);
             self.follow_schedules();
         }
     }

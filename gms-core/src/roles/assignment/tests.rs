@@ -2,10 +2,11 @@ use std::assert_matches;
 
 use super::*;
 use crate::evidence::Accusation;
-use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::model::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;
+use crate::wire::v2::testing::Requests;
 
 /// The removal timeout, in milliseconds.
 const R: u64 = 1_250;

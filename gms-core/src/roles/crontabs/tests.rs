@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::model::candidacy::{Candidacy, Report};
 use crate::model::job::JobUpdate;
-use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::model::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{JobState, RoleWish, job_rows};
 use crate::testing::id;
 use crate::time::{Timestamp, WallClock};
+use crate::wire::v2::testing::Requests;
 use crate::worker::CrontabCopy;
 
 const ROLE: &str = "crontab:all";

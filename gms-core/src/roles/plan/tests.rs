@@ -1,8 +1,9 @@
 use super::*;
-use crate::model::request::{Kind, Requests};
+use crate::model::request::Kind;
 use crate::roles::testing::Fixture;
 use crate::roles::waiting_roles;
 use crate::testing::*;
+use crate::wire::v2::testing::Requests;
 
 const LOCK: Kind = Kind { is_client: false, is_lock: true };
 

@@ -3,7 +3,7 @@
 //! The record is the way to request a role, and also to release one. A request names the newest
 //! turn (term of ownership) that the member has given up, and a missing request means that all work
 //! on the role has stopped. Publishing a record takes consensus on a new view, so one is built only
-//! if something changed.
+//! if something changed. Each request is encoded once, and again only after it was touched.
 //!
 //! A request is for one role, or for a *group* of numbered roles (*shards*). Its *candidates* are
 //! the programs that would do the work: the member's own application, or its clients.
@@ -11,78 +11,96 @@
 //! The hard case is a record that is still in flight. A view may yet accept it, so its replacement
 //! must not request anything that it gave up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
 use crate::model::candidacy::Candidacy;
 use crate::model::crontab::CRONTAB_PREFIX;
-use crate::model::request::{Kind, Requests, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
+use crate::model::request::{Kind, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
+use crate::model::scope::{COMPARED_MAX, Scope};
 use crate::model::secret::TurnKey;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::limits::next_wishes_max;
 use crate::time::Timestamp;
+use crate::wire::v2::{self, EncodedDetails};
 
 use super::{RequestOptions, TurnFacts, Turns, Wanted};
 
-/// The part of a record that is about roles.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct RecordRequests {
-    pub(super) list: Vec<RoleWish>,
-    kinds: Vec<Kind>,
-    requests: Requests,
-    key: Option<TurnKey>,
-    is_damped: bool,
+/// The pieces from which the next record is put together.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct RecordDraft {
+    /// The roles whose pieces may be out of date.
+    pub(super) stale: Scope,
+    pieces: Pieces,
+    /// Whether the member's newest record has all pieces.
+    is_sent: bool,
 }
 
-impl RecordRequests {
-    /// Writes the requests into `record`.
-    pub(crate) fn write(self, record: &mut Member) {
-        record.set_extension(self.key.as_ref());
-        record.set_damped(self.is_damped);
-        record.set_requests(self.list, &self.kinds, &self.requests);
-    }
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+struct Pieces {
+    singles: BTreeMap<String, Request>,
+    groups: BTreeMap<String, Request>,
+    updates: BTreeMap<String, Vec<u8>>,
+}
+
+/// What a record says about one role or group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Request {
+    wish: RoleWish,
+    kind: Kind,
+    details: EncodedDetails,
+    /// The details for a crowded record, if they differ.
+    brief: Option<EncodedDetails>,
+    /// Whether any candidate has options or a report.
+    is_described: bool,
+    has_trouble: bool,
 }
 
 impl Turns {
-    /// Returns the requests for this member's next record, or `None` if `sent` already has them.
+    /// Returns this member's next record, or `None` if `sent` already has its requests. Call
+    /// [`Turns::follow`] first, and send the result.
     //= docs/protocol.md#ro-2
     //= docs/protocol.md#ro-5
-    pub(crate) fn next_requests(
-        &self,
+    pub(crate) fn next_record(
+        &mut self,
         now: Timestamp,
         facts: &TurnFacts<'_>,
         sent: &Member,
-    ) -> Option<RecordRequests> {
-        let (me, timeout) = (facts.me, facts.view.timing().removal_silence());
-        let is_able = |wanted: &Wanted| match wanted.turn {
-            None => wanted.is_wanted,
-            // An application that still works for an earlier incarnation is no candidate. Neither
-            // is one that has not stopped within `timeout` after its turn ended.
-            Some(turn) => turn.me == me && turn.ended.is_none_or(|ended| now.since(ended) < timeout),
-        };
-        let mut list =
-            self.wishes(is_able, |role, done| facts.view.turn_of(&me, role).is_some_and(|turn| turn <= done));
-        if let Some(pending) = facts.pending {
-            list.retain_mut(|wish| self.narrow(wish, pending));
-        }
-        let limit = next_wishes_max(facts.view, &me);
-        defer_new_wishes(&mut list, facts.view.member(&me)?, limit);
-        let kinds: Vec<Kind> = list.iter().map(|wish| self.kind(&wish.role)).collect();
-        let mut requests = Requests::default();
-        list.iter().enumerate().for_each(|(index, wish)| self.add_request(&mut requests, index, wish));
-        self.add_candidates(&mut requests, &list);
-        requests.updates.clone_from(&self.updates);
-        // The key for clients' release secrets travels with the request, so it costs no extra view.
-        let key = if kinds.iter().any(|kind| kind.is_client) { self.key() } else { None };
+    ) -> Option<Member> {
+        self.update_draft(now, facts);
         // Without requests, the mark would only cost two views.
-        let is_damped = self.is_damped(now) && !list.is_empty();
-        let is_sent = list.len() == sent.roles.len()
+        let has_right_mark = sent.is_damped() == (self.is_damped(now) && !sent.roles.is_empty());
+        if self.draft.is_sent && has_right_mark && facts.pending.is_none() {
+            return None;
+        }
+        let Pieces { singles, groups, updates } = &self.draft.pieces;
+        let mut list: Vec<_> =
+            singles.values().chain(groups.values()).map(|it| (it.wish.clone(), it)).collect();
+        if let Some(pending) = facts.pending {
+            list.retain_mut(|(wish, request)| narrow(wish, request.kind, pending));
+        }
+        defer_new_wishes(&mut list, facts.view.member(&facts.me)?, next_wishes_max(facts.view, &facts.me));
+        let is_complete = facts.pending.is_none() && list.len() == singles.len() + groups.len();
+        let (wishes, requests): (Vec<_>, Vec<_>) = list.into_iter().unzip();
+        let bytes = v2::join_requests(&choose_details(&requests), updates.values());
+        // The key for clients' release secrets travels with the request, so it costs no extra view.
+        let key = if requests.iter().any(|it| it.kind.is_client) { self.key() } else { None };
+        let is_damped = self.is_damped(now) && !wishes.is_empty();
+        self.draft.is_sent = is_complete;
+        let is_sent = wishes.len() == sent.roles.len()
             && sent.is_damped() == is_damped
-            && list.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
-            && sent.extension::<TurnKey>() == key
-            && sent.has_requests(&kinds, &requests);
-        (!is_sent).then_some(RecordRequests { list, kinds, requests, key, is_damped })
+            && v2::find(&sent.extensions, v2::REQUESTS) == bytes.as_deref()
+            && wishes.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
+            && sent.extension::<TurnKey>() == key;
+        if is_sent {
+            return None;
+        }
+        let mut record = sent.with_requests(wishes, v2::with_request_bytes(&sent.extensions, None));
+        record.set_extension(key.as_ref());
+        record.set_damped(is_damped);
+        record.extensions = v2::with_request_bytes(&record.extensions, bytes);
+        Some(record)
     }
 
     /// Returns the requests to send with a join, so that the admitting view seldom needs a
@@ -92,83 +110,136 @@ impl Turns {
         if self.damping_ends.is_some() {
             return Vec::new();
         }
-        let wishes = self.wishes(|wanted| wanted.is_wanted && wanted.turn.is_none(), |_, _| false);
+        let is_able = |wanted: &Wanted| wanted.is_wanted && wanted.turn.is_none();
+        let singles = self.roles.keys().filter_map(|role| self.single_wish(role, is_able));
+        let groups = self.groups.keys().filter_map(|name| self.group_wish(name, is_able, |_, _| false));
         // A join has no details of requests, so those with options follow after it.
         let is_bare = |requested_as: &RequestOptions| {
             requested_as.kind == Kind::default() && requested_as.options.candidate.is_plain()
         };
-        wishes
-            .into_iter()
+        singles
+            .chain(groups)
             .filter(|wish| self.requested.get(&wish.role).is_none_or(is_bare))
             .take(WISHES_MAX)
             .collect()
     }
 
-    /// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
-    //= docs/protocol.md#ro-4
-    fn narrow(&self, wish: &mut RoleWish, pending: &Member) -> bool {
-        let Some(index) = pending.request_index(wish.key()) else { return false };
-        if let (Some(shards), Some(sent)) = (&mut wish.shards, &pending.roles[index].shards) {
-            if shards.count != sent.count {
-                return false;
-            }
-            let busy: BTreeSet<u16> = shards.busy.iter().chain(&sent.busy).copied().collect();
-            shards.busy = busy.into_iter().collect();
+    /// Encodes the stale pieces again.
+    fn update_draft(&mut self, now: Timestamp, facts: &TurnFacts<'_>) {
+        let Scope::Named(stale) = self.draft.stale.take() else {
+            self.draft.pieces = self.all_pieces(now, facts);
+            self.draft.is_sent = false;
+            return;
+        };
+        let names: BTreeSet<&str> =
+            stale.iter().flat_map(|role| [role.as_str(), self.wish_name(role)]).collect();
+        for name in names {
+            let single = self.single_request(now, facts, name);
+            let group = self.group_request(now, facts, name);
+            let update = self.updates.get(name).map(|update| v2::update_bytes(name, update));
+            let RecordDraft { pieces, is_sent, .. } = &mut self.draft;
+            *is_sent &= !replace(&mut pieces.singles, name, single);
+            *is_sent &= !replace(&mut pieces.groups, name, group);
+            *is_sent &= !replace(&mut pieces.updates, name, update);
         }
-        pending.kind_at(index).is_client == self.kind(&wish.role).is_client
+        if self.roles.len() <= COMPARED_MAX {
+            debug_assert_eq!(self.draft.pieces, self.all_pieces(now, facts));
+        }
     }
 
-    /// Adds the options and health reports of the candidates behind each request.
+    fn all_pieces(&self, now: Timestamp, facts: &TurnFacts<'_>) -> Pieces {
+        let by_name = |request: Request| (request.wish.role.clone(), request);
+        let singles = self.roles.keys().filter_map(|role| self.single_request(now, facts, role));
+        let groups = self.groups.keys().filter_map(|name| self.group_request(now, facts, name));
+        let updates =
+            self.updates.iter().map(|(role, update)| (role.clone(), v2::update_bytes(role, update)));
+        Pieces {
+            singles: singles.map(by_name).collect(),
+            groups: groups.map(by_name).collect(),
+            updates: updates.collect(),
+        }
+    }
+
+    fn single_request(&self, now: Timestamp, facts: &TurnFacts<'_>, role: &str) -> Option<Request> {
+        Some(self.encode(self.single_wish(role, |wanted| wanted.is_able(now, facts))?))
+    }
+
+    fn group_request(&self, now: Timestamp, facts: &TurnFacts<'_>, name: &str) -> Option<Request> {
+        let is_given_up =
+            |role: &str, done| facts.view.turn_of(&facts.me, role).is_some_and(|turn| turn <= done);
+        Some(self.encode(self.group_wish(name, |wanted| wanted.is_able(now, facts), is_given_up)?))
+    }
+
+    /// Returns the request for `role`, if this member can own it and no group covers it.
+    fn single_wish(&self, role: &str, is_able: impl Fn(&Wanted) -> bool) -> Option<RoleWish> {
+        let wanted = self.roles.get(role).filter(|wanted| is_able(wanted) && self.wish_name(role) == role)?;
+        Some(RoleWish { role: role.to_owned(), done: wanted.done, shards: None })
+    }
+
+    /// Returns the request for a group. `is_given_up` says whether the view still names a turn that
+    /// was given up.
+    fn group_wish(
+        &self,
+        name: &str,
+        is_able: impl Fn(&Wanted) -> bool,
+        is_given_up: impl Fn(&str, Token) -> bool,
+    ) -> Option<RoleWish> {
+        let group = self.groups.get(name)?;
+        let mut done = Token::NONE;
+        let mut shards = ShardsWish { count: group.count, ..ShardsWish::default() };
+        for (shard, role, wanted) in self.shards_of(name) {
+            if !is_able(wanted) {
+                shards.busy.push(shard);
+            } else if wanted.turn.is_none() && is_given_up(role, wanted.done) {
+                shards.given_up.push(shard);
+                done = wanted.done.max(done);
+            }
+        }
+        if group.is_closed {
+            // A closed group takes no new shards. Mark all but its current ones as busy, so they go
+            // to other members.
+            let works_on = |shard: &u16| self.roles.get(&format!("{name}/{shard}")).is_some_and(&is_able);
+            shards.busy = (0..shards.count).filter(|shard| !works_on(shard)).collect();
+        }
+        Some(RoleWish { role: name.to_owned(), done, shards: Some(shards) })
+    }
+
+    /// Returns the number, name and state of each shard of `group` that this member has owned.
+    fn shards_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a str, &'a Wanted)> {
+        let own = self.roles.range(shard_names(group)).filter(move |(role, _)| self.wish_name(role) == group);
+        own.filter_map(|(role, wanted)| Some((shard_of(role)?.1, role.as_str(), wanted)))
+    }
+
+    /// Adds the details to a wish.
     //= docs/protocol.md#ro-13
-    fn add_candidates(&self, requests: &mut Requests, wishes: &[RoleWish]) {
-        let all = wishes
-            .iter()
-            .enumerate()
-            .filter_map(|(index, wish)| Some((index, self.requested.get(&wish.role)?.candidacies())));
-        let described: Vec<_> =
-            all.filter(|(_, all)| all.iter().any(|candidacy| *candidacy != Candidacy::default())).collect();
-        // Up to `WISHES_MAX` crontab roles are exempt from the trimming below. Their details are
-        // the only way for status reports to show an error in a crontab file.
-        let mut crontabs = 0..WISHES_MAX;
-        // Jobs with a trouble on their host get the places that the crontabs leave, because
-        // only the detail says what went wrong there.
-        let mut troubled =
-            wishes.iter().filter(|wish| wish.role.starts_with(CRONTAB_PREFIX)).count()..WISHES_MAX;
-        for (index, all) in &described {
-            // A view must fit into one message. So with many requests, keep only two candidates for
-            // each, without their descriptive texts.
-            let is_crowded = described.len() > WISHES_MAX
-                && !(wishes[*index].role.starts_with(CRONTAB_PREFIX) && crontabs.next().is_some())
-                && !(all.iter().any(|it| it.report.findings.troubles != 0) && troubled.next().is_some());
-            let mut candidates = all[..if is_crowded { all.len().min(2) } else { all.len() }].to_vec();
-            if is_crowded {
-                for Candidacy { label, report, .. } in &mut candidates {
-                    (*label, report.detail, report.findings.user) = (None, None, None);
-                    planted!(TroublesGoWithDetails => report.findings.troubles = 0);
-                }
+    //= docs/protocol.md#wr-10
+    fn encode(&self, wish: RoleWish) -> Request {
+        let kind = self.kind(&wish.role);
+        let mut details = RoleRequest::default();
+        if let Some(requested) = self.requested.get(&wish.role) {
+            details.is_service = requested.options.is_service;
+            details.weight = (wish.shards.is_some() && requested.weight > 1).then_some(requested.weight);
+            details.addresses = self.addresses(&wish, requested);
+            let candidates = requested.candidacies();
+            if candidates.iter().any(|candidacy| *candidacy != Candidacy::default()) {
+                details.candidates = Some(candidates.to_vec());
             }
-            requests.by_wish.entry(*index).or_default().candidates = Some(candidates);
         }
+        let encoded = EncodedDetails::new(kind, &details);
+        let candidates = details.candidates.take();
+        let is_described = candidates.is_some();
+        let has_trouble = candidates.iter().flatten().any(|it| it.report.findings.troubles != 0);
+        details.candidates = candidates.as_deref().map(shortened);
+        let brief = (details.candidates != candidates).then(|| EncodedDetails::new(kind, &details));
+        Request { wish, kind, details: encoded, brief, is_described, has_trouble }
     }
 
-    /// Adds a request's published addresses, whether it is a service, and how many clients share a
-    /// group.
+    /// Returns a request's published addresses, each with the shards and turns that it applies to.
     //= docs/protocol.md#ro-12
-    fn add_request(&self, requests: &mut Requests, index: usize, wish: &RoleWish) {
-        let Some(requested) = self.requested.get(&wish.role) else { return };
-        if requested.options.is_service {
-            requests.by_wish.entry(index).or_default().is_service = true;
-        }
+    fn addresses(&self, wish: &RoleWish, requested: &RequestOptions) -> Vec<(String, Vec<(u16, Token)>)> {
         let roles: Vec<(u16, &Wanted)> = match &wish.shards {
             None => self.roles.get(&wish.role).map(|wanted| (0, wanted)).into_iter().collect(),
-            Some(_) => {
-                if requested.weight > 1 {
-                    requests.by_wish.entry(index).or_default().weight = Some(requested.weight);
-                }
-                let shards = self.roles.range(shard_names(&wish.role));
-                let own = shards.filter(|(role, _)| super::wish_name(&self.groups, role) == wish.role);
-                own.filter_map(|(role, wanted)| Some((shard_of(role)?.1, wanted))).collect()
-            }
+            Some(_) => self.shards_of(&wish.role).map(|(shard, _, wanted)| (shard, wanted)).collect(),
         };
         let mut by_address: SmallMap<&str, Vec<(u16, Token)>> = SmallMap::new();
         for (shard, wanted) in roles {
@@ -178,62 +249,89 @@ impl Turns {
                 by_address.entry(address).or_default().push((shard, turn.token));
             }
         }
-        for (address, turns) in by_address {
-            requests.by_wish.entry(index).or_default().addresses.push((address.to_owned(), turns));
-        }
+        by_address.into_iter().map(|(address, turns)| (address.to_owned(), turns)).collect()
     }
+}
 
-    /// Returns requests for all that this member can own. `is_given_up` says whether the view still
-    /// names a turn that was given up.
-    fn wishes(
-        &self,
-        is_able: impl Fn(&Wanted) -> bool,
-        is_given_up: impl Fn(&str, Token) -> bool,
-    ) -> Vec<RoleWish> {
-        let mut groups: SmallMap<&str, (Token, ShardsWish)> = SmallMap::new();
-        for (name, group) in &self.groups {
-            groups.insert(name, (Token::NONE, ShardsWish { count: group.count, ..ShardsWish::default() }));
-        }
-        let mut wishes = Vec::new();
-        for (role, wanted) in &self.roles {
-            let shard = shard_of(role).and_then(|(group, shard)| Some((groups.get_mut(group)?, shard)));
-            match shard.filter(|((_, shards), shard)| *shard < shards.count) {
-                Some(((_, shards), shard)) if !is_able(wanted) => shards.busy.push(shard),
-                Some(((done, shards), shard)) if wanted.turn.is_none() && is_given_up(role, wanted.done) => {
-                    shards.given_up.push(shard);
-                    *done = wanted.done.max(*done);
-                }
-                Some(_) => {}
-                None if is_able(wanted) => {
-                    wishes.push(RoleWish { role: role.clone(), done: wanted.done, shards: None });
-                }
-                None => {}
-            }
-        }
-        for (name, (_, shards)) in groups.iter_mut().filter(|(name, _)| self.groups[**name].is_closed) {
-            // A closed group takes no new shards. Mark all but its current ones as busy, so they go
-            // to other members.
-            let works_on = |shard: &u16| self.roles.get(&format!("{name}/{shard}")).is_some_and(&is_able);
-            shards.busy = (0..shards.count).filter(|shard| !works_on(shard)).collect();
-        }
-        let groups = groups.into_iter();
-        wishes.extend(groups.map(|(group, (done, shards))| RoleWish {
-            role: group.to_owned(),
-            done,
-            shards: Some(shards),
-        }));
-        wishes
+impl Wanted {
+    /// Whether the application is a candidate for this role.
+    fn is_able(&self, now: Timestamp, facts: &TurnFacts<'_>) -> bool {
+        let Some(turn) = self.turn else { return self.is_wanted };
+        // An application that still works for an earlier incarnation is no candidate. Neither is one
+        // that has not stopped in time after its turn ended.
+        let timeout = facts.view.timing().removal_silence();
+        turn.me == facts.me && turn.ended.is_none_or(|ended| now.since(ended) < timeout)
     }
+}
+
+/// Sets or removes a piece. Returns whether it has changed.
+fn replace<T: PartialEq>(pieces: &mut BTreeMap<String, T>, name: &str, piece: Option<T>) -> bool {
+    if pieces.get(name) == piece.as_ref() {
+        return false;
+    }
+    match piece {
+        Some(piece) => pieces.insert(name.to_owned(), piece),
+        None => pieces.remove(name),
+    };
+    true
+}
+
+/// Returns the first two candidates, without their descriptive texts.
+fn shortened(candidates: &[Candidacy]) -> Vec<Candidacy> {
+    let mut kept = candidates[..candidates.len().min(2)].to_vec();
+    for Candidacy { label, report, .. } in &mut kept {
+        *label = None;
+        report.detail = None;
+        report.findings.user = None;
+        planted!(TroublesGoWithDetails => report.findings.troubles = 0);
+    }
+    kept
+}
+
+/// Picks the details of each request. A view must fit into one message, so among many requests most
+/// are brief.
+//= docs/protocol.md#ro-13
+fn choose_details<'a>(requests: &[&'a Request]) -> Vec<&'a EncodedDetails> {
+    let is_crowded = requests.iter().filter(|it| it.is_described).count() > WISHES_MAX;
+    let is_crontab = |request: &Request| request.wish.role.starts_with(CRONTAB_PREFIX);
+    // Up to `WISHES_MAX` crontab roles keep their details, which are the only way for status reports
+    // to show an error in a crontab file.
+    let mut crontabs = 0..WISHES_MAX;
+    // Jobs with a trouble on their host get the places that the crontabs leave, because only the
+    // detail says what went wrong there.
+    let mut troubled = requests.iter().filter(|it| is_crontab(it)).count()..WISHES_MAX;
+    let mut chosen = Vec::with_capacity(requests.len());
+    for &request in requests {
+        let keeps_all = !(is_crowded && request.is_described)
+            || (is_crontab(request) && crontabs.next().is_some())
+            || (request.has_trouble && troubled.next().is_some());
+        chosen.push(request.brief.as_ref().filter(|_| !keeps_all).unwrap_or(&request.details));
+    }
+    chosen
+}
+
+/// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
+//= docs/protocol.md#ro-4
+fn narrow(wish: &mut RoleWish, kind: Kind, pending: &Member) -> bool {
+    let Some(index) = pending.request_index(wish.key()) else { return false };
+    if let (Some(shards), Some(sent)) = (&mut wish.shards, &pending.roles[index].shards) {
+        if shards.count != sent.count {
+            return false;
+        }
+        let busy: BTreeSet<u16> = shards.busy.iter().chain(&sent.busy).copied().collect();
+        shards.busy = busy.into_iter().collect();
+    }
+    pending.kind_at(index).is_client == kind.is_client
 }
 
 /// Leaves new requests beyond `limit` for a later record. Those in the view stay, because a missing
 /// request means that the work has stopped.
 //= docs/protocol.md#ro-10
-fn defer_new_wishes(wishes: &mut Vec<RoleWish>, in_view: &Member, limit: usize) {
-    if wishes.len() <= limit {
+fn defer_new_wishes(list: &mut Vec<(RoleWish, &Request)>, in_view: &Member, limit: usize) {
+    if list.len() <= limit {
         return;
     }
     let is_known = |wish: &RoleWish| in_view.request_index(wish.key()).is_some();
-    let mut room = wishes.iter().filter(|wish| is_known(wish)).count()..limit;
-    wishes.retain(|wish| is_known(wish) || room.next().is_some());
+    let mut room = list.iter().filter(|(wish, _)| is_known(wish)).count()..limit;
+    list.retain(|(wish, _)| is_known(wish) || room.next().is_some());
 }

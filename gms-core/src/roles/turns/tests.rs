@@ -68,7 +68,8 @@ impl Turns {
     /// The wishes that are news after a record with those `told`.
     fn new_wishes(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &[RoleWish]) -> Option<Vec<RoleWish>> {
         let told = Member { roles: told.to_vec(), ..member(1) };
-        self.next_requests(now, facts, &told).map(|wishes| wishes.list)
+        let mut turns = Self { draft: RecordDraft::default(), ..self.clone() };
+        turns.next_record(now, facts, &told).map(|record| record.roles)
     }
 }
 
@@ -215,7 +216,7 @@ fn no_turn_begins_behind_a_withdrawal() {
     let facts = TurnFacts { pending: Some(&withdrawal), ..test.facts() };
     let mut turns = test.turns.clone();
     assert_eq!(
-        turns.next_requests(at(1_000), &facts, &withdrawal),
+        turns.next_record(at(1_000), &facts, &withdrawal),
         None,
         "a newer record would hide the withdrawal"
     );

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 
+use super::testing::{Requests, request_bytes, write_requests};
 use super::*;
 use crate::message::codec::decode_frame;
 use crate::model::candidacy::Candidacy;

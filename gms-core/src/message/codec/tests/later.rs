@@ -12,7 +12,7 @@ use crate::model::job::{
     Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
-use crate::model::request::{Kind, Requests, RoleRequest};
+use crate::model::request::{Kind, RoleRequest};
 use crate::model::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Memo, Summary};
@@ -21,6 +21,7 @@ use crate::view::lift::ClusterChange;
 use crate::wire::container::{LastLease, Lineage, ReplicaField, write_replica};
 use crate::wire::decode::value_bytes;
 use crate::wire::v2;
+use crate::wire::v2::testing::Requests;
 use crate::wire::v3::{ClockError, write_extension};
 
 pub(super) fn lines() -> String {
@@ -155,7 +156,7 @@ fn extensions() -> Vec<Example> {
     let summary =
         Summary { token: Token(8), timing: message_of_seed(1), wire: WireVersion(3), has_schedules: true };
     let mut all = Vec::new();
-    v2::write_requests(&mut all, &kinds, &requests);
+    v2::testing::write_requests(&mut all, &kinds, &requests);
     v2::write_stored_stamp(&mut all, Token(9));
     write_extension(&mut all, Some(&summary));
     write_extension(&mut all, Some(&Storage { wants_durable: true, synced: Token(10) }));
@@ -186,7 +187,7 @@ fn updates() -> Vec<Example> {
     let example = |update| {
         let requests = Requests { updates: [("job".into(), update)].into(), ..Requests::default() };
         let mut all = Vec::new();
-        v2::write_requests(&mut all, &[], &requests);
+        v2::testing::write_requests(&mut all, &[], &requests);
         ("update".into(), all.remove(0).1)
     };
     entries.into_iter().chain(orders).chain(ends).map(example).collect()
