@@ -57,7 +57,7 @@ pub(crate) use jobs::job_rows;
 #[cfg(feature = "runtime")]
 pub(crate) use limits::overlaps;
 pub(crate) use limits::{is_role_name, names_max};
-pub(crate) use loads::MOVES_MAX;
+pub(crate) use loads::moves_max;
 pub(crate) use moves::can_move;
 #[cfg(feature = "runtime")]
 pub(crate) use overview::only_locks_differ;

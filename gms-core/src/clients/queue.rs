@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::io::RoleCommand;
 use crate::model::small_map::SmallMap;
 use crate::node::Node;
-use crate::roles::{MOVES_MAX, RequestOptions, Trouble};
+use crate::roles::{RequestOptions, Trouble, moves_max};
 use crate::time::Timestamp;
 
 use super::claim::{Claim, is_wanted_elsewhere};
@@ -168,7 +168,8 @@ impl Queue {
             && loads.first().is_some_and(|(fewest, _)| load > fewest + 1)
         {
             let claim = claims.get_mut(&id).expect("it is in the queue");
-            let has_room = claim.leases.values().filter(|lease| lease.is_recalled).count() < MOVES_MAX;
+            let moving = claim.leases.values().filter(|lease| lease.is_recalled).count();
+            let has_room = moving < moves_max(claim.leases.len());
             let role = if has_room { kept(node, claim).next().cloned() } else { None };
             if let Some(lease) = role.and_then(|role| claim.leases.get_mut(&role)) {
                 lease.is_recalled = true;

@@ -19,11 +19,13 @@ use crate::view::ViewId;
 use crate::view::requests::RequestTable;
 use crate::view::table::{Owner, RoleChange};
 
-/// Most shards of a group that one member hands over at a time.
+/// Returns how many of its shards of a group, or of its scheduled jobs, an owner hands over at a time.
 ///
-/// A shard is unavailable while it moves, so few should move at once. But each batch needs
-/// consensus on a new view, so one at a time would be slow.
-pub(crate) const MOVES_MAX: usize = 4;
+/// A shard is unavailable while it moves, so few should move at once. But each batch costs views, and
+/// each view a pass over the group. With a fixed batch, ten times the shards would cost a hundred times.
+pub(crate) fn moves_max(owned: usize) -> usize {
+    (owned / 8).max(4)
+}
 
 /// How many roles each member will have, once all moves that are under way are done.
 #[derive(Debug, Default)]
@@ -86,6 +88,14 @@ impl<'a> Loads<'a> {
     }
 }
 
+pub(super) fn count_by_owner(held: &[Held<'_>]) -> SmallMap<MemberId, usize> {
+    let mut counts = SmallMap::<MemberId, usize>::new();
+    for role in held {
+        *counts.entry(role.owner).or_default() += 1;
+    }
+    counts
+}
+
 /// Asks members with too many shards of `group` to hand some over to `candidates` with too few.
 //= docs/protocol.md#ro-9
 pub(super) fn even_out<'a>(
@@ -95,7 +105,9 @@ pub(super) fn even_out<'a>(
     loads: &mut Loads<'a>,
 ) -> Vec<(&'a str, RoleChange)> {
     let mut by_owner: SmallMap<MemberId, Vec<&Held<'a>>> = SmallMap::new();
-    let mut room: SmallMap<MemberId, usize> = candidates.iter().map(|m| (m.id, MOVES_MAX)).collect();
+    let owned = count_by_owner(held);
+    let batch = |member: &Member| moves_max(owned.get(&member.id).copied().unwrap_or(0));
+    let mut room: SmallMap<MemberId, usize> = candidates.iter().map(|m| (m.id, batch(m))).collect();
     for held in held {
         match held.to {
             None => by_owner.entry(held.owner).or_default().push(held),

@@ -19,7 +19,7 @@ use crate::view::Having;
 use crate::view::requests::RequestTable;
 
 use super::keys::key_hash;
-use super::loads::{Held, MOVES_MAX};
+use super::loads::{Held, count_by_owner, moves_max};
 
 /// For this many member timeouts, a job stays with a new owner, and a new host gets no job by
 /// balancing.
@@ -118,8 +118,9 @@ impl Spread<'_> {
             next.into_iter().for_each(|(host, _)| *loads.entry(host).or_default() += 1);
             *leaving.entry(job.owner).or_default() += usize::from(job.to.is_some());
         }
+        let owned = count_by_owner(jobs);
         for job in jobs.iter().filter(|job| job.to.is_none()) {
-            let may_move = leaving[&job.owner] < MOVES_MAX
+            let may_move = leaving[&job.owner] < moves_max(owned[&job.owner])
                 && self.facts.view.job_state(job.role).is_some_and(|mark| self.may_move(mark, now_ms));
             if spreading.is_uneven && !may_move {
                 continue;

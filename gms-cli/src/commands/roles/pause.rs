@@ -10,8 +10,12 @@ use crate::exit::Failure;
 use crate::output;
 use crate::remote;
 
-/// This many orders wait for the cluster together, each on a connection of its own.
-const BATCH: usize = 16;
+/// How many orders wait for the cluster together, each on a connection of its own. Every member has
+/// room for twice the larger number.
+const BATCH_MIN: usize = 16;
+const BATCH_MAX: usize = 64;
+/// With durable schedules, each batch makes the voters write all jobs. So more jobs get larger batches.
+const BATCHES: usize = 16;
 
 pub(super) fn pause(args: &PauseArgs) -> Result<(), Failure> {
     let member = remote::writer(&args.at, &args.secret)?;
@@ -77,7 +81,7 @@ fn order(
     done: &str,
 ) -> Result<(), Failure> {
     let (mut lines, mut failures) = (Vec::new(), Vec::new());
-    for batch in jobs.chunks(BATCH) {
+    for batch in jobs.chunks(jobs.len().div_ceil(BATCHES).clamp(BATCH_MIN, BATCH_MAX)) {
         let answers = member.ask(async |client| {
             let mut answers = join_all(batch.iter().map(|job| send(client, job))).await;
             // If a whole batch fails, the cluster is the likely cause, so don't wait for further batches.

@@ -53,7 +53,7 @@ fn a_newcomer_gets_its_share_by_planned_handovers() {
     let newcomer = member(9);
     test.install(Change { joined: vec![newcomer.clone().into()], ..test.empty() });
     let asks = test.decide(test.amended(&newcomer.id, |m| m.roles = vec![tenants(64)]));
-    assert_eq!(asks.len(), 3 * MOVES_MAX);
+    assert_eq!(asks.len(), 3 * 4);
     assert!(asks.iter().all(|change| change.owner.is_none() && change.to == Some(newcomer.id)));
     let mut moved = 0;
     while !is_even(&test) {
@@ -61,6 +61,17 @@ fn a_newcomer_gets_its_share_by_planned_handovers() {
     }
     moved += hand_over(&mut test);
     assert_eq!((moved, test.assign(&test.empty())), (16, vec![]));
+}
+
+#[test]
+//= docs/protocol.md#ro-9
+fn a_large_group_moves_in_large_batches() {
+    let mut test = sharing(3, 2_400);
+    let newcomer = member(9);
+    test.install(Change { joined: vec![newcomer.clone().into()], ..test.empty() });
+    let asks = test.decide(test.amended(&newcomer.id, |m| m.roles = vec![tenants(2_400)]));
+    assert_eq!(asks.len(), 2_400 / 8);
+    assert_eq!(test.assign(&test.empty()), [], "no more move until those have");
 }
 
 #[test]
