@@ -26,8 +26,8 @@ pub use crate::followers::news::{
 pub use crate::followers::serving::{Choice, PARTIAL, RECENT, Service, keeps_gray, service_key, services_of};
 pub use crate::followers::{Gray, Shown};
 pub use crate::member::services::{
-    HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, is_services_tag, named_service, named_services,
-    service_in,
+    HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, has_service, is_services_tag, named_service,
+    named_services, service_in,
 };
 pub use crate::membership::replicas::advice::{DEAD_END, bootstrap_advice};
 pub use crate::membership::replicas::discovery::Listing;
@@ -170,6 +170,19 @@ pub fn unpolled_names(node: &crate::protocol::Node) -> impl Iterator<Item = &See
 #[cfg(feature = "runtime")]
 pub fn delays(gms: &crate::Gms) -> Option<Delays> {
     gms.delays()
+}
+
+/// Returns the status with rows only for this member and those that have `service`.
+///
+/// # Errors
+///
+/// The member has stopped.
+#[cfg(feature = "runtime")]
+pub async fn pool_status(
+    gms: &crate::Gms,
+    service: String,
+) -> Result<crate::event::Status, crate::CommandError> {
+    gms.pool_status(service).await
 }
 
 /// Returns which members of `view` with these tags serve. `listed` has the keys of the follower's last list.

@@ -688,10 +688,15 @@ impl Node {
 
     /// Returns the node's status report at `now`.
     pub fn status(&self, now: Timestamp) -> Status {
+        self.status_of(now, &|_| true)
+    }
+
+    /// The same, but it copies only the members for which `has_row` returns true.
+    pub(crate) fn status_of(&self, now: Timestamp, has_row: &dyn Fn(&Member) -> bool) -> Status {
         if let Phase::InView(member) = &self.phase
             && member.has_joined()
         {
-            return member.status(now, self.is_arriving());
+            return member.status(now, self.is_arriving(), has_row);
         }
         let seeds = self.seeds();
         let nobody = QuorumReport {

@@ -54,6 +54,12 @@ impl App {
         in_time(self.lookups.run(async move { control.status().await })).await
     }
 
+    pub(crate) async fn pool_status(&self, service: &str) -> Result<Status, Problem> {
+        let control = Arc::clone(&self.control);
+        let service = service.to_owned();
+        in_time(self.lookups.run(async move { control.pool_status(service).await })).await
+    }
+
     pub(crate) async fn warnings(&self) -> Result<Vec<Warning>, Problem> {
         let control = Arc::clone(&self.control);
         in_time(self.lookups.run(async move { control.warnings().await })).await

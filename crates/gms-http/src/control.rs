@@ -34,6 +34,8 @@ const HANDOVER_MAX: Duration = Duration::from_secs(15);
 pub(crate) trait Control: Send + Sync + 'static {
     /// Its account of itself, asked from the protocol's loop.
     async fn status(&self) -> Result<Status, CommandError>;
+    /// The same, with rows only for itself and the members that have `service`.
+    async fn pool_status(&self, service: String) -> Result<Status, CommandError>;
     /// What needs an operator.
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError>;
     /// Its newest view, without waiting for the protocol's loop.
@@ -154,6 +156,10 @@ pub(crate) trait Control: Send + Sync + 'static {
 impl Control for Gms {
     async fn status(&self) -> Result<Status, CommandError> {
         Self::status(self).await
+    }
+
+    async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
+        gms_core::internal::pool_status(self, service).await
     }
 
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {

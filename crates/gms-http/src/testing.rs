@@ -48,6 +48,15 @@ impl Fake {
 
 #[async_trait]
 impl Control for Fake {
+    async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
+        let mut status = self.status().await?;
+        let me = status.me.id;
+        status
+            .members
+            .retain(|row| row.member.id == me || gms_core::internal::has_service(&row.member, &service));
+        Ok(status)
+    }
+
     async fn status(&self) -> Result<Status, CommandError> {
         let mut status = Status { state: self.state, ..alone() };
         let mut other = status.members[0].clone();

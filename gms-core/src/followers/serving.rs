@@ -31,7 +31,7 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 use super::Gray;
-use former::{Change, Former, Formers};
+use former::{Change, Formers};
 
 /// Members that drop out within this time of each other may share the cause.
 pub const RECENT: Duration = Duration::from_secs(30);
@@ -231,14 +231,14 @@ impl Ledger {
         let entries = Vec::from_iter(records.clone().filter_map(|it| entry_in(it, tags)));
         let pool = entries.iter();
         let silent: BTreeSet<_> = silent.iter().copied().collect();
-        let former: Vec<_> = self.former.of_pool(tags).collect();
-        let mut choice = Choice { lost: self.lost_hosts(&former, &silent), ..Choice::default() };
+        let mut choice = Choice { lost: self.lost_hosts(tags, &silent), ..Choice::default() };
 
         self.add_serving(pool.clone(), &mut choice);
         if !choice.members.is_empty() {
             return choice;
         }
 
+        let former: Vec<_> = self.former.of_pool(tags).collect();
         let last = former.iter().map(|it| it.served_until).max().unwrap_or(now);
         let recent = former.iter().filter(|it| last.since(it.served_until) <= RECENT);
         let keys: BTreeSet<_> = recent.clone().map(|it| it.key).chain(listed.iter().copied()).collect();
@@ -323,13 +323,13 @@ impl Ledger {
     }
 
     /// A host is no longer lost once a member has been at its address again.
-    fn lost_hosts(&self, former: &[&Former], silent: &BTreeSet<MemberId>) -> Vec<IpAddr> {
+    fn lost_hosts(&self, tags: &[(String, String)], silent: &BTreeSet<MemberId>) -> Vec<IpAddr> {
         if silent.is_empty() {
             return Vec::new();
         }
         let ip = |member: &Member| member.endpoint.addr.ip();
         let mut seen: BTreeSet<_> = self.view.records().map(ip).collect();
-        let latest = former.iter().map(|it| &*it.record).filter(|it| seen.insert(ip(it)));
+        let latest = self.former.of_pool(tags).map(|it| &*it.record).filter(|it| seen.insert(ip(it)));
         latest.filter(|it| silent.contains(&it.id)).map(ip).collect()
     }
 }

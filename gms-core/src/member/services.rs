@@ -203,6 +203,11 @@ pub fn named_service(tags: &[Tag], name: &str) -> Option<NamedService> {
     words(tags).filter(has_name).find_map(NamedService::from_word)
 }
 
+/// Whether a member has this service, in the short form or named.
+pub fn has_service(member: &Member, name: &str) -> bool {
+    member.tag(SERVICE_TAG) == Some(name) || named_service(&member.tags, name).is_some()
+}
+
 /// Returns the name of the service that a pool's tags ask for.
 pub fn service_in(pool: &[Tag]) -> Option<&str> {
     pool.iter().rfind(|(key, _)| key == SERVICE_TAG).map(|(_, name)| name.as_str())

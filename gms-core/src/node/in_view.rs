@@ -491,13 +491,14 @@ impl InView {
         }
     }
 
-    /// Returns what status says of each member.
-    fn member_rows(&self, now: Timestamp) -> Vec<MemberRow> {
-        let members = self.facts.view.members();
-        let names: Vec<&str> = members.iter().map(|m| m.member.name.as_str()).collect();
-        let is_suspect = |index: usize| self.health.is_suspect(&members[index].member.id);
+    /// Returns what status says of each member that `has_row`.
+    fn member_rows(&self, now: Timestamp, has_row: &dyn Fn(&Member) -> bool) -> Vec<MemberRow> {
+        let view = &self.facts.view;
+        let is_suspect = |index: usize| self.health.is_suspect(&view.at(index).member.id);
         let is_isolated = self.state(false) == State::Isolated;
-        let rows = members.iter().enumerate().map(|(index, m)| {
+        let wanted = view.records().enumerate().filter(|(_, member)| has_row(member));
+        let rows = wanted.map(|(index, _)| {
+            let m = view.at(index);
             let is_me = m.member.id == self.facts.me.id;
             let record = self.facts.contacts.at(index);
             let link = record.link();
@@ -522,8 +523,8 @@ impl InView {
                     self.health.reported_status(&self.facts, record)
                 },
                 silent_for: if is_me { std::time::Duration::ZERO } else { silence },
-                watched_by: ring_order::watcher(members.len(), index, is_suspect)
-                    .map(|p| names[p].to_owned()),
+                watched_by: ring_order::watcher(view.len(), index, is_suspect)
+                    .map(|p| view.at(p).member.name.clone()),
                 rtt: link.rtt(),
                 loss_in: if is_dead {
                     1.0
@@ -539,7 +540,12 @@ impl InView {
     }
 
     /// Builds the full status report.
-    pub(super) fn status(&self, now: Timestamp, is_arriving: bool) -> Status {
+    pub(super) fn status(
+        &self,
+        now: Timestamp,
+        is_arriving: bool,
+        has_row: &dyn Fn(&Member) -> bool,
+    ) -> Status {
         let lease = self.quorum_state.lease(now);
         let quorum = quorum_watch::report(&self.facts, |id| self.health.is_suspect(id));
         let seats = self.facts.view.voters_by_seat().zip(self.seeds.responses(now));
@@ -572,7 +578,7 @@ impl InView {
             lease: if self.facts.is_members_only { None } else { lease },
             connected_for: lease.map_or(std::time::Duration::ZERO, |lease| lease.until.since(now)),
             timing: self.facts.timing().clone(),
-            members: self.member_rows(now),
+            members: self.member_rows(now, has_row),
         }
     }
 }

@@ -238,7 +238,11 @@ impl Gms {
     ///
     /// Returns [`CommandError::Stopped`] if the member has stopped.
     pub async fn status(&self) -> Result<Status, CommandError> {
-        self.inner.requests.request(Request::Status).await
+        self.inner.requests.request(|reply| Request::Status { service: None, reply }).await
+    }
+
+    pub(crate) async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
+        self.inner.requests.request(|reply| Request::Status { service: Some(service), reply }).await
     }
 
     /// Returns the problems that need an operator, as far as this member can see: at most 16 of

@@ -49,7 +49,11 @@ const TURNS_PER_CALL: usize = 16;
 /// Something that the driver does for a handle, in its next iteration.
 #[derive(Debug)]
 pub(super) enum Request {
-    Status(Reply<Status>),
+    Status {
+        /// If set, other members have a row only if they have this service.
+        service: Option<String>,
+        reply: Reply<Status>,
+    },
     Warnings(Reply<Vec<Warning>>),
     Command {
         member: MemberId,

@@ -48,7 +48,7 @@ pub(super) fn owners_by(status: &Status, failover: &Failover<'_>, now_ms: u64) -
 /// The job or lock with this name, with its candidates.
 pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
     let view = status.view.as_deref()?;
-    let is_known = view.roles().iter().any(|role| role.name == name) || view.is_job(name);
+    let is_known = view.role(name).is_some() || view.is_job(name);
     let mut role = is_known.then(|| row(status, view, &Failover::of(status, &[]), name, now_ms))?;
     add_candidates(view, &mut role);
     Some(role)

@@ -14,7 +14,7 @@ use gms_api::convert;
 use gms_api::internal::{FORMING, filter_by_tags, list_or_stale, listed_in, narrow, shrinks_by_restart};
 use gms_api::{MemberList, MembersQuery, ServingQuery};
 use gms_core::event::{MemberRow, MemberStatus};
-use gms_core::internal::{PARTIAL, SERVICE_TAG, Shown, entry_in, named_service, service_in};
+use gms_core::internal::{PARTIAL, Shown, entry_in, has_service, service_in};
 use gms_core::view::{View, ViewId, ViewMember};
 use gms_core::{Member, MemberChange, MemberId};
 use tokio::time::{Instant, timeout_at};
@@ -126,14 +126,14 @@ async fn pool_view(
     app: &App,
     tags: &[(String, String)],
 ) -> Result<(gms_api::View, Option<Arc<View>>), Problem> {
-    let mut status = app.status().await?;
-    let me = status.me.id;
-    let has = |member: &Member, service| {
-        member.tag(SERVICE_TAG) == Some(service) || named_service(&member.tags, service).is_some()
+    let service = service_in(tags);
+    let status = match service {
+        Some(service) => app.pool_status(service).await?,
+        None => app.status().await?,
     };
+    let me = status.me.id;
     // A view describes this member by its row.
-    let keeps = |member: &Member| member.id == me || service_in(tags).is_none_or(|name| has(member, name));
-    status.members.retain(|row| keeps(&row.member));
+    let keeps = |member: &Member| member.id == me || service.is_none_or(|name| has_service(member, name));
     let local = app.state_of(status, Vec::new());
     Ok(with_held(local.view, local.status.view, app.control.member_list().shown(), keeps))
 }

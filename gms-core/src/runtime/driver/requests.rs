@@ -15,7 +15,7 @@ use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
 use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
 use crate::event::{Event, Status, StopReason, Warning};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
-use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
+use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, has_service, is_services_tag};
 use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
 use crate::message::NoteBody;
 use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
@@ -61,7 +61,7 @@ impl Driver {
 
     fn handle_request(&mut self, now: Timestamp, request: Request) {
         match request {
-            Request::Status(reply) => reply.send(self.status(now)),
+            Request::Status { service, reply } => reply.send(self.status(now, service.as_deref())),
             Request::Warnings(reply) => reply.send(self.all_warnings(now)),
             Request::Command { member, command, reply } => {
                 reply.send(self.engine.command(now, &member, command));
@@ -123,11 +123,13 @@ impl Driver {
         }
     }
 
-    fn status(&mut self, now: Timestamp) -> Status {
+    fn status(&mut self, now: Timestamp, service: Option<&str>) -> Status {
         // The caller reads the report next, to learn whether this view's list is withheld.
         self.publish_report();
         self.publish_peer_report();
-        self.engine.node().status(now)
+        let has_row =
+            |member: &Member| member.id == self.me.id || service.is_none_or(|it| has_service(member, it));
+        self.engine.node().status_of(now, &has_row)
     }
 
     fn all_warnings(&self, now: Timestamp) -> Vec<Warning> {

@@ -203,7 +203,10 @@ async fn a_stuck_member_claims_nothing() {
     let gms = &members[0].gms;
     assert!(gms.current_view().is_some());
     let (release, held) = std::sync::mpsc::channel::<()>();
-    let asked_late = gms.parts().1.request(|reply| Request::Stall(held, Box::new(Request::Status(reply))));
+    let asked_late = gms
+        .parts()
+        .1
+        .request(|reply| Request::Stall(held, Box::new(Request::Status { service: None, reply })));
     let (status, ()) = tokio::join!(asked_late, async {
         soon(gms.lease().ended()).await;
         assert_eq!((gms.state(), gms.current_view()), (State::Isolated, None));
