@@ -86,6 +86,8 @@ class Shards(Case):
 
         eventually(lambda: all(is_routed(key, count) for key in "abcdefgh" for count in (None, 12)))
         self.assertIsNone(reader.owner_of("post", "a"))
+        with mock.patch("gms_client._view.roles", side_effect=AssertionError("it has read all roles")):
+            self.assertTrue(is_routed("a", None))
 
     def test_shards_that_stop_together_share_a_release(self):
         member = self.member()

@@ -74,6 +74,9 @@ pub struct Role {
     /// For a shard, its group. Unlike `job`, a stale answer has it too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard_of: Option<String>,
+    /// For a shard, how many shards its group has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard_count: Option<u16>,
     /// How its work is doing. Absent for a lock, and in a stale answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job: Option<Job>,

@@ -128,7 +128,7 @@ class AsyncClient(BaseClient):
         return await asyncio.to_thread(_view.owner, self._endpoints, role)
 
     async def owner_of(self, group: str, key: str | bytes, count: int | None = None) -> Role | None:
-        """Returns who has the shard of `key`. Without the group's `count`, it has to read all roles."""
+        """Returns who has the shard of `key`. Without the group's `count`, it needs a second request."""
         return await asyncio.to_thread(_view.owner_of, self._endpoints, group, key, count)
 
     def events(self) -> AsyncEvents:

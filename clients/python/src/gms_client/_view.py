@@ -60,31 +60,44 @@ def members_in(answer: Json) -> list[Member]:
 
 
 def roles(endpoints: Sequence[Endpoint]) -> list[Role]:
-    return ask_any(endpoints, lambda endpoint: list(map(_role, _read(endpoint, "/v1/roles")["roles"])))
+    # Each shard would list every member that shares its group.
+    path = "/v1/roles?candidates=false"
+    return ask_any(endpoints, lambda endpoint: list(map(_role, _read(endpoint, path)["roles"])))
 
 
 def owner(endpoints: Sequence[Endpoint], name: str) -> Role | None:
-    def ask(endpoint: Endpoint) -> Role | None:
+    found = _find(endpoints, name)
+    return _role(found) if found and found["owner"] else None
+
+
+def owner_of(endpoints: Sequence[Endpoint], group: str, key: str | bytes, count: int | None) -> Role | None:
+    if count is None:
+        first = _find(endpoints, f"{group}/0")
+        if first is None:
+            return None
+        count = first.get("shard_count") or _count_listed(endpoints, group)
+    return owner(endpoints, f"{group}/{shard_of(key, count)}")
+
+
+def _count_listed(endpoints: Sequence[Endpoint], group: str) -> int:
+    """Counts roles that are named like shards. A member of 0.1.11 does not say how many a group has."""
+    pattern = re.compile(re.escape(group) + "/(0|[1-9][0-9]*)")
+    numbers = [int(found[1]) for role in roles(endpoints) if (found := pattern.fullmatch(role.name))]
+    return max(numbers, default=0) + 1
+
+
+def _find(endpoints: Sequence[Endpoint], name: str) -> Json | None:
+    def ask(endpoint: Endpoint) -> Json | None:
         try:
-            role = _role(_read(endpoint, f"/v1/roles/{quote(name, safe='')}"))
+            return _read(endpoint, f"/v1/roles/{quote(name, safe='')}")
         except Refused as refusal:
             if refusal.status != 404:
                 raise
             # A member that is cut off has not heard of new roles, so check that this one is up to date.
             _read(endpoint, "/v1/view")
             return None
-        return role if role.member else None
 
     return ask_any(endpoints, ask)
-
-
-def owner_of(endpoints: Sequence[Endpoint], group: str, key: str | bytes, count: int | None) -> Role | None:
-    if count is not None:
-        return owner(endpoints, f"{group}/{shard_of(key, count)}")
-    pattern = re.compile(re.escape(group) + "/(0|[1-9][0-9]*)")
-    shards = {int(found[1]): role for role in roles(endpoints) if (found := pattern.fullmatch(role.name))}
-    role = shards.get(shard_of(key, max(shards, default=0) + 1))
-    return role if role and role.member else None
 
 
 def _read(endpoint: Endpoint, path: str) -> Json:

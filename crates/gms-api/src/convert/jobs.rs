@@ -96,6 +96,7 @@ fn add_candidates(view: &View, role: &mut Role) {
 fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms: u64) -> Role {
     let (is_stale, in_grace_period) = (status.is_stale(), !status.rest_left.is_zero());
     let role = view.role(name);
+    let group = view.group_of(name);
     let named = role.and_then(|role| view.member(&role.member()?));
     // A stale view names no owner: a script that reads only `owner` must not find two.
     let (owner, last_owner) = if is_stale { (None, named) } else { (named, None) };
@@ -119,7 +120,8 @@ fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms
         last_owner: last_owner.map(|owner| owner.name.clone()),
         published: owner.and_then(|_| view.role_address(name)).map(String::from),
         lock: view.is_lock(name).then_some(true),
-        shard_of: view.group_of(name).map(String::from),
+        shard_of: group.map(String::from),
+        shard_count: group.and_then(|group| view.shard_count(group)),
         job: (!is_stale && view.is_job(name) && !view.is_lock(name))
             .then(|| job(view, failover, name, in_grace_period, now_ms)),
         unknown: Unknown::default(),
