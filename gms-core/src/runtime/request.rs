@@ -354,11 +354,13 @@ impl LocalListener {
     ///
     /// Publish the member's lease first, because each new turn is tied to it.
     pub(super) fn follow(&mut self, state: ClaimState, shared: &Arc<Shared>) -> Vec<Grant> {
-        let (mut known, mut grants) = (std::mem::take(&mut self.turns), Vec::new());
+        let known = std::mem::take(&mut self.turns);
+        let mut grants = Vec::new();
         for turn in state.turns {
             let new = TurnUpdate { handover_asked: turn.handover_asked, progress: turn.progress };
             let key = (turn.role, turn.token);
-            let sender = known.remove(&key).unwrap_or_else(|| {
+            // Removing it would move all later turns, for each of thousands of shards.
+            let sender = known.get(&key).cloned().unwrap_or_else(|| {
                 let (sender, updates) = watch::channel(new);
                 let (claim, lease) = (Weak::clone(&self.claim), Lease::current(shared));
                 grants.push(Grant { claim, role: key.0.clone(), token: key.1, lease, updates });
