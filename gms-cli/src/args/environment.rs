@@ -3,9 +3,9 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::Command;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
+use clap::{Command, CommandFactory as _};
 
 use crate::exit::Failure;
 use crate::title::arguments;
@@ -56,11 +56,14 @@ pub(crate) fn is_set(variable: impl AsRef<OsStr>) -> bool {
 pub(super) fn misspelt(root: &Command, args: &[OsString]) -> Option<String> {
     let chosen = root.find_subcommand(args.get(1)?)?;
     // `gms config` looks at the settings of the other commands.
-    let used = variables(if chosen.get_name() == "config" { root } else { chosen });
+    let used = if chosen.get_name() == "config" { root } else { chosen };
     std::env::vars_os().find_map(|(name, value)| {
         let name = name.to_str().filter(|name| name.starts_with("GMS_") && !value.is_empty())?;
-        meant(root, name).filter(|meant| used.contains(meant))?;
-        misspelling(root, name, &value.to_string_lossy())
+        meant(used, name)?;
+        // It may be the setting of a command that `root` lacks.
+        let all = super::Cli::command();
+        meant(&all, name).filter(|meant| variables(used).contains(meant))?;
+        misspelling(&all, name, &value.to_string_lossy())
     })
 }
 

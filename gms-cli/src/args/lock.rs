@@ -25,7 +25,9 @@ Exits with the program's code, or with:
   75        The lock was lost, so the program was stopped
   126, 127  The program can't be run, or was not found";
 
-/// Arguments of `gms lock`.
+/// Run a program once, while no other host runs it
+///
+/// It waits for the lock, runs the program and releases the lock, as flock does on one host.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = LOCK_END, mut_arg("timeout", super::timeout::of_lock))]
 pub(crate) struct LockArgs {

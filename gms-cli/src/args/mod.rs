@@ -34,7 +34,7 @@ mod wrapper;
 use std::fmt::Write as _;
 
 use clap::parser::ValueSource;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub(crate) use client::{
     At, CheckArgs, EventsArgs, LeaveArgs, Listing, MembersArgs, RemoveArgs, Secret, StatusFilter,
@@ -62,11 +62,14 @@ pub(crate) use versions::{VersionsArgs, VersionsCommand};
 use crate::exit::Failure;
 use crate::output;
 
+/// The widest line of a help text.
+const COLUMNS_MAX: usize = 100;
+
 /// The whole command line.
 #[derive(Parser, Debug)]
 #[command(name = "gms", version = env!("VERSION_WITH_COMMIT"))]
 #[command(about = ABOUT, after_help = START, after_long_help = LONG_END)]
-#[command(max_term_width = 100, help_expected = true)]
+#[command(max_term_width = COLUMNS_MAX, help_expected = true)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -79,9 +82,11 @@ impl Cli {
     /// The arguments of this process, completed by its environment and its configuration file.
     pub(crate) fn read() -> Result<Self, Misread> {
         let args: Vec<_> = std::env::args_os().collect();
-        let command = Self::command();
+        let is_lock = args.get(1).is_some_and(|name| name == "lock");
+        let command = if is_lock { only_lock() } else { Self::command() };
         let misspelt = environment::misspelt(&command, &args);
-        let command = environment::without_empty_variables(polished(only_chosen(command, &args)));
+        let command = if is_lock { tidy(command) } else { polished(only_chosen(command, &args)) };
+        let command = environment::without_empty_variables(command);
         let (command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
         let (command, is_named) = addressee::aim(command, &args, &settings).map_err(Misread::File)?;
         let mut command = short_names::for_chosen(command, &args, &settings);
@@ -124,6 +129,13 @@ impl Cli {
         lists::split(&mut cli.command);
         Ok(cli)
     }
+}
+
+/// The command line without any other command than `gms lock`. Scripts may run that hundreds of times, and
+/// defining all flags takes half of a start's page faults.
+fn only_lock() -> clap::Command {
+    let lock = LockArgs::augment_args(clap::Command::new("lock"));
+    clap::Command::new("gms").max_term_width(COLUMNS_MAX).subcommand(lock)
 }
 
 /// Empties the commands that `args` don't choose. Copying all their flags would slow each start down.
@@ -191,20 +203,22 @@ pub(crate) fn command() -> clap::Command {
 
 /// Adds what the derived definition can't express.
 fn polished(root: clap::Command) -> clap::Command {
-    fn tidy(command: clap::Command) -> clap::Command {
-        // `gms run` has a variable for each flag: its help says so once, not forty times.
-        let is_run = matches!(command.get_name(), "run" | "doctor");
-        command
-            .mut_args(|arg| arg.hide_env(is_run).hide_env_values(true))
-            .mut_args(|arg| if is_run { run::without_job(arg) } else { arg })
-            .mut_subcommands(tidy)
-    }
     let command = root.mut_subcommand("doctor", |doctor| {
         // It is empty if another command was chosen.
         let has_flags = doctor.get_arguments().next().is_some();
         if has_flags { doctor.mut_arg("json", |arg| arg.help("Print JSON")) } else { doctor }
     });
     group_by_task(tidy(command.mut_subcommand("jobs", roles::speak_of_jobs)))
+}
+
+/// Keeps the variables' values out of the help.
+fn tidy(command: clap::Command) -> clap::Command {
+    // `gms run` has a variable for each flag: its help says so once, not forty times.
+    let is_run = matches!(command.get_name(), "run" | "doctor");
+    command
+        .mut_args(|arg| arg.hide_env(is_run).hide_env_values(true))
+        .mut_args(|arg| if is_run { run::without_job(arg) } else { arg })
+        .mut_subcommands(tidy)
 }
 
 /// What to do.
@@ -247,9 +261,7 @@ pub(crate) enum Command {
     ///
     /// It reads the file as cron does. If a host fails, the others take its jobs over.
     Cron(Box<CronArgs>),
-    /// Run a program once, while no other host runs it
-    ///
-    /// It waits for the lock, runs the program and releases the lock, as flock does on one host.
+    // Its help is on the type, where `only_lock` finds it too.
     Lock(LockArgs),
     /// The part of `gms lead` that ends the program in time
     #[command(hide = true)]

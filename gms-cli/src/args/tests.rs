@@ -36,6 +36,16 @@ fn helps(command: &clap::Command) -> [String; 2] {
 }
 
 #[test]
+fn lock_alone_has_the_same_help() {
+    for flag in ["-h", "--help"] {
+        let [alone, among_all] = [tidy(only_lock()), command()]
+            .map(|root| root.try_get_matches_from(["gms", "lock", flag]).unwrap_err().to_string());
+        assert!(alone.starts_with("Run a program once"), "{alone}");
+        assert_eq!(alone, among_all);
+    }
+}
+
+#[test]
 fn help_lists_each_command_under_one_task() {
     let root = command();
     for help in helps(&root) {
