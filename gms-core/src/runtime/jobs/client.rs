@@ -66,13 +66,19 @@ impl Gms {
         let limit = self.view().map_or(Duration::ZERO, |view| view.timing().member_timeout / 4);
         let gives_up = async {
             alarm::sleep(patience.min(limit)).await;
-            claim.opened(waits).await
+            claim.opened(waits).await?;
+            let state = claim.state()?;
+            if state.ends_first_wait() {
+                // The driver sends its renewal right after such a state.
+                std::future::pending::<()>().await;
+            }
+            Ok::<_, ClaimError>(state)
         };
         let state = tokio::select! {
             biased;
             // The driver drops the sender if the claim ends, and the state has the reason.
             renewed = renewed => renewed.unwrap_or_else(|_| claim.state())?,
-            opened = gives_up => opened.and_then(|()| claim.state())?,
+            state = gives_up => state?,
         };
         untold.0 = None;
         Ok((claim, state))
