@@ -57,7 +57,6 @@ pub use crate::seeds::founders::Founders;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
 pub use crate::wire::words::{Mistake, RUNS_AS};
-pub use crate::worker::crontab::Reload;
 
 use crate::roles::{RoleChange, RoleMark};
 use crate::seeds::{SeedList, SeedName};

@@ -34,6 +34,7 @@ mod turns;
 #[doc(hidden)]
 pub use crate::model::candidacy::Trouble;
 pub use crate::model::candidacy::{Candidacy, Report, Unfit};
+pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use crate::model::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
 };
@@ -42,6 +43,7 @@ pub use crate::model::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCH
 pub use crate::model::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
 pub use crate::view::table::{Move, Owner, Role, RoleChange};
+pub use crontabs::copy::CrontabCopy;
 #[doc(hidden)]
 pub use failover::{Failover, Majority, Outage};
 pub use keys::key_hash;

@@ -19,7 +19,6 @@ mod calls;
 mod candidate;
 mod claim;
 mod context;
-pub(crate) mod crontab;
 mod fitness;
 mod io;
 mod job;
@@ -41,10 +40,8 @@ use claim::OpenClaim;
 use context::{Context, MemberState, SentRequest, WallClockSample};
 use job::WorkerJob;
 
-pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use calls::{Answer, Call, JobId, Obstacle, Reason, Renewal, Renewed, Request, Status, TurnStatus};
-pub use crontab::CrontabCopy;
-pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, RunEnd, Start};
+pub use io::{Ended, Event, Finish, Input, JobInput, JobOutput, Output, Reload, RunEnd, Start};
 pub use spec::{Calendar, JobKind, JobSpec, LockSpec, Members, ScheduleSpec};
 
 /// Stop signals within this time count as one, because service managers and shells may send two.
@@ -300,7 +297,7 @@ impl Worker {
     }
 }
 
-impl crontab::Reload {
+impl Reload {
     /// Passes this to a job, as [`Worker::handle`] does with an input.
     pub fn apply(self, worker: &mut Worker, now: Timestamp, id: JobId) {
         worker.cx.now = worker.cx.now.max(now);

@@ -10,7 +10,7 @@ use crate::{PastRun, Progress, Warning};
 
 /// The prefix of a role that stands for a whole crontab. Under it, each `gms cron` reports its version.
 #[doc(hidden)]
-pub const CRONTAB_PREFIX: &str = gms_core::worker::CRONTAB_PREFIX;
+pub const CRONTAB_PREFIX: &str = gms_core::roles::CRONTAB_PREFIX;
 
 /// How the work of a role is doing.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]

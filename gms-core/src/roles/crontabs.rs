@@ -13,6 +13,7 @@
 //! Each job is a *role*, a name that one host owns at a time. One more role stands for the whole
 //! crontab. Hosts request roles as *candidates*, through a member's *record* in the view.
 
+pub(super) mod copy;
 mod edits;
 mod generations;
 

@@ -22,13 +22,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::model::candidacy::{Candidacy, Findings, Report};
-use crate::model::crontab::{CrontabEdit, CrontabReport, HOSTS_MAX};
+use crate::model::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
 use crate::model::job::{
     Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
 };
 use crate::model::secret::TurnKey;
 
-use super::decode::{read_value, value_bytes};
+use super::decode::{read_large_value, read_value, value_bytes};
 
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
@@ -406,4 +406,19 @@ pub(super) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
         }
     }
     Some(update)
+}
+
+impl CrontabReport {
+    /// Encodes the report, for a client to send to its member.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [value_bytes(self), self.edit.as_ref().map(value_bytes).unwrap_or_default()].concat()
+    }
+
+    /// Decodes a report. Returns `None` if it is invalid.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let with_edit = read_large_value(bytes).map(|(report, edit)| Self { edit: Some(edit), ..report });
+        with_edit
+            .or_else(|| read_large_value::<Self>(bytes))
+            .filter(|it| it.files().is_none_or(|files| files.flawed.len() <= FLAWED_MAX))
+    }
 }

@@ -73,6 +73,18 @@ pub enum JobInput {
     Notified(Result<(), String>),
 }
 
+/// What reading the crontab has shown about one job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Reload {
+    /// The copy with this report lacks the job's line.
+    LineGone(CrontabReport),
+    /// The line names no user, so the job runs as this one.
+    RunsAs(String),
+    /// For the job that stands for the crontab: a checksum of the copy, or what is wrong with it.
+    Version(Result<u32, String>),
+}
+
 /// How one run of the program ended. The numbers are exit codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ended {

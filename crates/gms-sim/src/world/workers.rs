@@ -17,11 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::clients::ClaimId;
 use gms_core::engine::ClaimRelease;
-use gms_core::internal::Reload;
-use gms_core::roles::Trouble;
-use gms_core::worker::{
-    CrontabCopy, CrontabReport, Input, JobId, JobInput, Members, Output, Request, Worker,
-};
+use gms_core::roles::{CrontabCopy, CrontabReport, Trouble};
+use gms_core::worker::{Input, JobId, JobInput, Members, Output, Reload, Request, Worker};
 use gms_core::{RoleOptions, Timestamp};
 
 use crate::client::Takes;

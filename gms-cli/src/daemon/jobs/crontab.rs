@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::internal::Reload;
-use gms_core::worker::{CrontabCopy, CrontabEdit, CrontabReport, Finish, JobId, JobInput};
+use gms_core::roles::{CrontabCopy, CrontabEdit, CrontabReport};
+use gms_core::worker::{Finish, JobId, JobInput, Reload};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

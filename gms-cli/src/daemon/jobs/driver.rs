@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_api::RunOutput;
-use gms_core::internal::Reload;
 use gms_core::roles::Trouble;
-use gms_core::worker::{Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Request, Worker};
+use gms_core::worker::{
+    Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Reload, Request, Worker,
+};
 use gms_core::{Timestamp, clock};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};

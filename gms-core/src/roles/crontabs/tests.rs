@@ -7,11 +7,10 @@ use crate::model::candidacy::{Candidacy, Report};
 use crate::model::job::JobUpdate;
 use crate::model::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
-use crate::roles::{JobState, RoleWish, job_rows};
+use crate::roles::{CrontabCopy, JobState, RoleWish, job_rows};
 use crate::testing::id;
 use crate::time::{Timestamp, WallClock};
 use crate::wire::v2::testing::Requests;
-use crate::worker::CrontabCopy;
 
 const ROLE: &str = "crontab:all";
 

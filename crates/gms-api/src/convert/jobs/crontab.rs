@@ -7,8 +7,7 @@
 use std::collections::BTreeMap;
 
 use gms_core::internal::{Findings, Mistake};
-use gms_core::roles::{JobState, JobStatus, label};
-use gms_core::worker::CrontabEdit;
+use gms_core::roles::{CrontabEdit, JobState, JobStatus, label};
 
 use super::words;
 use crate::Warning;

@@ -7,20 +7,8 @@
 use std::collections::BTreeMap;
 
 use crate::model::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
-use crate::roles::key_hash;
-use crate::wire::decode::{read_large_value, value_bytes};
-
-/// What reading the crontab has shown about one job.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum Reload {
-    /// The copy with this report lacks the job's line.
-    LineGone(CrontabReport),
-    /// The line names no user, so the job runs as this one.
-    RunsAs(String),
-    /// For the job that stands for the crontab: a checksum of the copy, or what is wrong with it.
-    Version(Result<u32, String>),
-}
+use crate::roles::keys::key_hash;
+use crate::wire::decode::value_bytes;
 
 /// The files of one crontab as this host has read them. Add each path, then its files, each
 /// followed by its jobs.
@@ -77,20 +65,5 @@ impl CrontabCopy {
         let copy =
             report(Part::Copy(Files { jobs: names.len().try_into().unwrap_or(u32::MAX), ..self.files }));
         (copy, self.lines.into_iter().map(|(name, line)| (name, report(line))).collect())
-    }
-}
-
-impl CrontabReport {
-    /// Encodes the report, for a client to send to its member.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        [value_bytes(self), self.edit.as_ref().map(value_bytes).unwrap_or_default()].concat()
-    }
-
-    /// Decodes a report. Returns `None` if it is invalid.
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let with_edit = read_large_value(bytes).map(|(report, edit)| Self { edit: Some(edit), ..report });
-        with_edit
-            .or_else(|| read_large_value::<Self>(bytes))
-            .filter(|it| it.files().is_none_or(|files| files.flawed.len() <= FLAWED_MAX))
     }
 }
