@@ -39,7 +39,6 @@ pub use crate::membership::replicas::report::{
 pub use crate::membership::replicas::reunion::obstacle::Obstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
-pub use crate::model::candidacy::Findings;
 pub use crate::model::identity::is_one_host;
 #[cfg(feature = "runtime")]
 pub use crate::platform::IS_LINUX;

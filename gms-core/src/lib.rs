@@ -73,8 +73,9 @@
 //! - `testing`: `transport::memory`, a network in memory for your tests.
 //! - `planted`: switches that break one rule of the protocol each, for the project's own tests.
 
+#[doc(hidden)]
 #[macro_use]
-mod planted;
+pub mod planted;
 
 pub mod clients;
 #[cfg(feature = "runtime")]

@@ -18,6 +18,8 @@
 /// `planted!(Fault => statement)` runs the statement if a test has planted the fault.
 ///
 /// Put it on its own line, above the code that it breaks.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! planted {
     ($fault:ident => $($wrong:tt)*) => {
         if $crate::planted::is($crate::planted::Planted::$fault) {
@@ -30,7 +32,6 @@ macro_rules! faults {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// A fault that can be planted.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-        #[cfg_attr(not(feature = "planted"), expect(unreachable_pub, reason = "public with the feature only"))]
         pub enum Planted {
             $($(#[$doc])* $name,)*
         }
@@ -331,14 +332,13 @@ faults! {
 
 /// Whether this fault is planted: never, without the feature.
 #[cfg(not(feature = "planted"))]
-pub(crate) const fn is(_: Planted) -> bool {
+#[inline]
+pub const fn is(_: Planted) -> bool {
     false
 }
 
 #[cfg(feature = "planted")]
-pub(crate) use switch::is;
-#[cfg(feature = "planted")]
-pub use switch::{PlantedGuard, plant};
+pub use switch::{PlantedGuard, is, plant};
 
 #[cfg(feature = "planted")]
 mod switch {
@@ -358,7 +358,7 @@ mod switch {
     }
 
     /// Whether this fault is planted in this thread.
-    pub(crate) fn is(fault: Planted) -> bool {
+    pub fn is(fault: Planted) -> bool {
         PLANTED.get()[fault as usize / 64] & bit(fault) != 0
     }
 

@@ -49,12 +49,6 @@ pub mod output {
     pub use crate::compat::output::*;
 }
 
-/// Switches that break one rule of the protocol each, for tests.
-#[cfg(feature = "planted")]
-pub mod planted {
-    pub use crate::planted::*;
-}
-
 /// How votes are counted.
 pub mod quorum {
     #[doc(inline)]

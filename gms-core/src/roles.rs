@@ -31,9 +31,10 @@ pub(crate) mod testing;
 mod tracker;
 mod turns;
 
+pub use crate::facts::seat_clocks::owners_time;
 #[doc(hidden)]
 pub use crate::model::candidacy::Trouble;
-pub use crate::model::candidacy::{Candidacy, Report, Unfit};
+pub use crate::model::candidacy::{Candidacy, Findings, Report, Unfit};
 pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use crate::model::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,

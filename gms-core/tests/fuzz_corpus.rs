@@ -223,7 +223,7 @@ fn stories_reach_the_rules_of_replicas() {
 #[cfg(feature = "planted")]
 #[test]
 fn the_judge_of_replicas_finds_planted_faults() {
-    use gms_core::protocol::planted::{Planted, plant};
+    use gms_core::planted::{Planted, plant};
     for (fault, said) in
         [(Planted::AnswersBeforeSync, "unstored list"), (Planted::CallNamesFounder, "its own call")]
     {

@@ -29,7 +29,7 @@ const KEPT_FOR: u32 = 120;
 /// So the owner also waits for its `own` clock, unless that lags by more than `tolerance`. Such a
 /// clock is reported as wrong, and delays no run.
 //= docs/protocol.md#sc-16
-pub(crate) fn owners_time(cluster: Duration, own: Duration, tolerance: Duration) -> Duration {
+pub fn owners_time(cluster: Duration, own: Duration, tolerance: Duration) -> Duration {
     if cluster.saturating_sub(own) <= tolerance { cluster.min(own) } else { cluster }
 }
 

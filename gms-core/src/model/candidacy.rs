@@ -57,8 +57,9 @@ pub struct Report {
     #[doc(hidden)]
     #[serde(skip)]
     pub crontab: Option<Arc<CrontabReport>>,
+    /// What `gms` knows about the job on its host.
     #[serde(skip)]
-    pub(crate) findings: Findings,
+    pub findings: Findings,
 }
 
 /// What `gms` knows about a job on its host. Rules read this, and people read [`Report::detail`].
@@ -76,11 +77,6 @@ pub struct Findings {
 impl Findings {
     pub(crate) const NONE: Self = Self { troubles: 0, user: None, crontab_version: None };
 
-    /// Returns the findings of a report.
-    pub const fn of(report: &Report) -> &Self {
-        &report.findings
-    }
-
     /// Whether the host has this trouble.
     pub const fn has(&self, trouble: Trouble) -> bool {
         self.troubles & (1 << trouble as u32) != 0
@@ -91,7 +87,8 @@ impl Findings {
         Trouble::ALL.into_iter().filter(|trouble| self.has(*trouble))
     }
 
-    pub(crate) const fn add(&mut self, trouble: Trouble) {
+    /// Records that the host has this trouble.
+    pub const fn add(&mut self, trouble: Trouble) {
         self.troubles |= 1 << trouble as u32;
     }
 }
@@ -163,7 +160,7 @@ impl Candidacy {
 
 impl Report {
     /// The last report of a service whose program has done its work, and will not be restarted.
-    pub(crate) fn finished() -> Self {
+    pub fn finished() -> Self {
         Self { last_exit: Some(0), ..Self::default() }
     }
 

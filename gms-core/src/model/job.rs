@@ -358,7 +358,7 @@ impl Notice {
     }
 
     /// Creates a warning that a long run delays the run of `slot_ms`. Nothing is missed yet.
-    pub(crate) const fn overdue(slot_ms: u64) -> Self {
+    pub const fn overdue(slot_ms: u64) -> Self {
         Self { number: 0, slot_ms, attempt: 0, outcome: Outcome::Missed, count: 0, until_ms: None }
     }
 
@@ -473,7 +473,7 @@ impl Outcome {
     }
 
     /// Whether it is a failure that another attempt or another host may avoid.
-    pub(crate) const fn is_worth_retrying(self) -> bool {
+    pub const fn is_worth_retrying(self) -> bool {
         !matches!(self, Self::Exited(0) | Self::Interrupted | Self::Killed(_) | Self::Cancelled)
     }
 }
@@ -507,7 +507,7 @@ impl Entry {
     }
 
     /// Whether `other` was made later, and has overtaken this one.
-    pub(crate) fn is_outdated_by(self, other: Self) -> bool {
+    pub fn is_outdated_by(self, other: Self) -> bool {
         if (self.turn, self.after) != (other.turn, other.after) {
             return (self.turn, self.after) < (other.turn, other.after);
         }
@@ -565,7 +565,7 @@ impl Action {
     }
 
     /// Whether it says how an attempt ended.
-    pub(crate) const fn is_result(self) -> bool {
+    pub const fn is_result(self) -> bool {
         matches!(self, Self::End(_) | Self::Retry(_) | Self::Stop)
     }
 }

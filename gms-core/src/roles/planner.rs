@@ -48,7 +48,7 @@ pub struct Planner {
     /// The skip that was proposed during a run, with the time that the schedule had reached then.
     skip: Option<(u64, Action)>,
     /// How long the last attempt took, if the owner measures that.
-    pub(crate) took_ms: Option<u32>,
+    took_ms: Option<u32>,
 }
 
 /// What to do next, returned by [`Planner::step`].
@@ -117,10 +117,7 @@ impl Planner {
     /// Like [`notice`](Self::notice), but counts every slot in the span that the notification
     /// covers.
     //= docs/protocol.md#sc-15
-    pub(crate) fn counted_notice(
-        &self,
-        slot_after: impl Fn(&Progress, u64) -> Option<u64>,
-    ) -> Option<Notice> {
+    pub fn counted_notice(&self, slot_after: impl Fn(&Progress, u64) -> Option<u64>) -> Option<Notice> {
         let notice = self.notice()?;
         let slot_after = |time| slot_after(&self.progress, time).filter(|slot| *slot > time);
         let further =
@@ -132,6 +129,11 @@ impl Planner {
     /// cluster.
     pub fn noticed(&mut self, number: u32) {
         self.noticed = self.noticed.max(Some(number));
+    }
+
+    /// Says how long the last attempt took. The entry with its result reports that to the cluster.
+    pub const fn set_took_ms(&mut self, took_ms: Option<u32>) {
+        self.took_ms = took_ms;
     }
 
     /// Returns what to do now. `slot_after` gives the first slot that is later than its argument.
@@ -184,7 +186,7 @@ impl Planner {
     /// Replaces [`step`](Self::step) while a run is in progress. Proposes to skip the slots that
     /// can no longer run.
     //= docs/protocol.md#sc-14
-    pub(crate) fn step_during_run(
+    pub fn step_during_run(
         &mut self,
         progress: &Progress,
         now_ms: u64,

@@ -39,7 +39,7 @@ impl Report {
 
 impl Findings {
     /// Returns the detail for a host without troubles.
-    pub(crate) fn words(&self) -> Option<String> {
+    pub fn words(&self) -> Option<String> {
         let user = self.user.as_ref().map(|user| format!("{RUNS_AS}{user}"));
         user.or_else(|| Some(format!("{VERSION}{:08x}", self.crontab_version?)))
     }

@@ -123,13 +123,14 @@ impl Claimant {
     }
 
     /// Closes the claim of a finishing job. Returns `true` once nothing is left to deliver.
-    pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec, report: Report) -> bool {
+    pub(super) fn leave(&mut self, cx: &mut Context, spec: &JobSpec, mut report: Report) -> bool {
         if self.claim.as_ref().is_some_and(|claim| claim.is_finishing) {
             return false;
         }
         if self.keeps_delivering(cx) {
             // Report as unfit, so that the claim gets no further turn.
-            self.advance(cx, spec, Some(Report { unfit: Some(Unfit::Pausing), ..report }));
+            report.unfit = Some(Unfit::Pausing);
+            self.advance(cx, spec, Some(report));
             return false;
         }
         self.close(cx);

@@ -96,16 +96,16 @@ impl Fitness {
             || matches!(self.detail, Some(Err(_)))
             || self.troubles.contains_key(&Trouble::NoProgram)
             || self.troubles.contains_key(&Trouble::Lapse) && self.lapses >= FAILURES_MAX;
-        Report {
-            unfit,
-            detail,
-            restarts: self.restarts,
-            last_exit: self.last_exit,
-            failing,
-            stopped: self.is_suspended,
-            crontab: self.crontab.clone(),
-            findings,
-        }
+        let mut report = Report::default();
+        report.unfit = unfit;
+        report.detail = detail;
+        report.restarts = self.restarts;
+        report.last_exit = self.last_exit;
+        report.failing = failing;
+        report.stopped = self.is_suspended;
+        report.crontab.clone_from(&self.crontab);
+        report.findings = findings;
+        report
     }
 
     pub(super) fn set_trouble(&mut self, trouble: Trouble, words: Option<&str>) {

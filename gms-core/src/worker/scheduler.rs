@@ -257,7 +257,7 @@ impl Scheduler {
             (end, code) = (RunEnd::Finished(Outcome::Cancelled), Some(CANCELLED));
         }
         self.run.took_ms = at.since(self.started_at).as_millis().try_into().ok();
-        self.planner.took_ms = self.run.took_ms;
+        self.planner.set_took_ms(self.run.took_ms);
         let has_begun = !matches!(ended, Ended::NotStarted | Ended::Unstartable(_));
         let (outcome, entry) = match end {
             RunEnd::Finished(outcome) => (Some(outcome), self.planner.finish(outcome)),

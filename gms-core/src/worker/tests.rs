@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::clients::ClaimId;
+use crate::clients::{ClaimId, TurnSecret};
 use crate::roles::{Action, Entry, Notice, Outcome, Progress, Run};
 use crate::worker::*;
 use crate::{Timestamp, Token};
@@ -122,7 +122,7 @@ fn turn(valid_for: Option<Duration>, progress: Option<Progress>) -> TurnStatus {
         token: TURN,
         valid_for,
         progress,
-        secret: Some(crate::clients::TurnSecret([7; 16])),
+        secret: TurnSecret::from_hex(&"07".repeat(16)),
         ..TurnStatus::default()
     }
 }
@@ -141,7 +141,10 @@ fn hourly() -> ScheduleSpec {
 }
 
 fn idle() -> Progress {
-    Progress { version: Token(8), next_ms: Some(HOUR_MS), ..Progress::default() }
+    let mut progress = Progress::default();
+    progress.version = Token(8);
+    progress.next_ms = Some(HOUR_MS);
+    progress
 }
 
 fn granted() -> Progress {

@@ -5,9 +5,8 @@
 //! time.
 
 use gms_core::Token;
-use gms_core::internal::Findings;
-use gms_core::roles::CrontabReport;
 use gms_core::roles::{self, Action, Outcome, Unfit};
+use gms_core::roles::{CrontabReport, Findings};
 
 use crate::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 

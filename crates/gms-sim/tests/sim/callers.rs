@@ -3,7 +3,7 @@
 //! T is the member timeout. The first hosts are the *seeds*, which vote.
 
 use gms_core::engine::Setup;
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 
 use crate::cluster::{T, plain, seed_list};
 use crate::*;

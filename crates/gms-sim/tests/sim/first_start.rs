@@ -2,7 +2,7 @@
 //!
 //! T is the member timeout. Hosts 0 to 2 vote at first.
 
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 
 use crate::cluster::{T, plain};
 use crate::*;

@@ -3,7 +3,7 @@
 //! They must serve soon after each outage, but seldom take work from healthy owners. The planted fault
 //! `FlappersWaitOutside` gives the plain backoff to compare with.
 
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 use gms_sim::scenario::Row;
 
 use crate::cluster::{begin, clear_log, told};

@@ -8,7 +8,7 @@
 //! All three hosts are *seeds*, which vote and can *found* (bootstrap) a cluster. The member
 //! timeout T is one second.
 
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 use gms_core::roles::Outcome;
 
 use crate::jobs::{after, mark, progress};

@@ -15,7 +15,7 @@ mod site;
 use std::collections::BTreeMap;
 
 use gms_api::{Grade, Health};
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 use gms_sim::Process;
 
 use self::site::{Damage, PERIOD, Site, T};

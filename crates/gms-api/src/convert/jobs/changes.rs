@@ -10,7 +10,6 @@
 use std::collections::BTreeMap;
 
 use gms_core::event::ViewChange;
-use gms_core::internal::Findings;
 use gms_core::member::Member;
 use gms_core::roles::{Cause, JobStatus, Outcome, Progress, Report, Run, Trouble, Unfit, label};
 use gms_core::view::View;
@@ -178,7 +177,7 @@ impl JobDiff<'_> {
     /// What the former owner's host says about the end of its turn. It knows more than the view's cause.
     fn trouble_behind(&self, cause: Cause, from: &str) -> Option<String> {
         let mut own = self.job.candidacies.iter().filter(|(member, _)| member.name == from);
-        own.find_map(|(_, it)| match (Findings::of(&it.report).troubles().next()?, cause) {
+        own.find_map(|(_, it)| match (it.report.findings.troubles().next()?, cause) {
             // A lapse means that the host stopped the program because its turn ran out of time. The
             // view sees only a release, a failure if lapses repeat, or lost contact.
             (Trouble::Lapse, Cause::Released | Cause::Failed | Cause::Unreachable) => {
@@ -318,8 +317,8 @@ impl JobDiff<'_> {
             let (host, troubled) =
                 (words::host(member, candidacy), words::host_in_trouble(member, candidacy));
             let is_unhealthy = |report: &Report| report.unfit == Some(Unfit::Unhealthy);
-            let troubles = || Findings::of(now).troubles();
-            let new_trouble = troubles().find(|it| !Findings::of(before).has(*it));
+            let troubles = || now.findings.troubles();
+            let new_trouble = troubles().find(|it| !before.findings.has(*it));
             let check = format!("the health check of {name}");
             let news = [
                 (is_unhealthy(now) && !is_unhealthy(before), format!("{check} failed on {troubled}")),

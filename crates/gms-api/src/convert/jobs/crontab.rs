@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::internal::{Findings, Mistake};
+use gms_core::internal::Mistake;
 use gms_core::roles::{CrontabEdit, JobState, JobStatus, label};
 
 use super::words;
@@ -58,7 +58,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
     for (member, candidacy) in &job.candidacies {
         if let Some(mistake) = Mistake::of(&candidacy.report) {
             refusals.push(format!("{} ({})", words::host(member, candidacy), mistake.what));
-        } else if let Some(version) = Findings::of(&candidacy.report).crontab_version {
+        } else if let Some(version) = candidacy.report.findings.crontab_version {
             let edit = candidacy.report.crontab.as_ref().and_then(|it| it.edit.as_ref());
             versions.entry(version).or_default().push((words::host(member, candidacy), edit));
         }

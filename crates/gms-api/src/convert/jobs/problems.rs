@@ -7,7 +7,7 @@
 //! A job's *alarm* is the command that reports its failures: `on-failure` or `sendmail`. In a
 //! *lapse*, a host stops the program because its time-limited right to run it was not renewed.
 
-use gms_core::internal::{self, Findings};
+use gms_core::internal;
 use gms_core::roles::{
     Candidacy, Cause, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit, label,
 };
@@ -151,7 +151,7 @@ impl Problems {
         let users = job
             .candidacies
             .iter()
-            .filter_map(|(member, it)| Some((Findings::of(&it.report).user.as_deref()?, member, it)));
+            .filter_map(|(member, it)| Some((it.report.findings.user.as_deref()?, member, it)));
         // A host that has no name for the user reports its number, and "0" may well be "root".
         let is_name = |user: &str| user.parse::<u32>().is_err();
         let has_names = users.clone().any(|(user, ..)| is_name(user));
@@ -365,7 +365,7 @@ fn wrong_line(view: &View, job: &JobStatus<'_>) -> Option<String> {
 
 /// Whether [`Problems::troubles`] says why the candidate fails.
 fn is_explained(candidacy: &Candidacy) -> bool {
-    candidacy.report.failing && Findings::of(&candidacy.report).troubles().any(|it| !words::is_alarm(it))
+    candidacy.report.failing && candidacy.report.findings.troubles().any(|it| !words::is_alarm(it))
 }
 
 fn is_unhealthy(candidacy: &Candidacy) -> bool {

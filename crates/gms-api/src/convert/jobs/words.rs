@@ -3,7 +3,6 @@
 //! A *candidacy* is one process's application for a job, with its report on any trouble. An *alarm* is the
 //! job's way to report a failure: `on-failure` or mail.
 
-use gms_core::internal::Findings;
 use gms_core::member::Member;
 use gms_core::roles::{Candidacy, Cause, Gap, Outcome, Report, Run, Trouble, Unfit};
 
@@ -55,7 +54,7 @@ pub(super) fn host_with(
     it: &Candidacy,
     is_wanted: impl Fn(Trouble) -> bool,
 ) -> Option<String> {
-    let worst = Findings::of(&it.report).troubles().find(|trouble| is_wanted(*trouble))?;
+    let worst = it.report.findings.troubles().find(|trouble| is_wanted(*trouble))?;
     Some(format!("{} ({})", host(member, it), trouble(&it.report, worst)))
 }
 

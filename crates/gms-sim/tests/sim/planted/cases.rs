@@ -8,7 +8,8 @@
 //! For example, `case(&[HalfIsMajority], of!(even_split), 8, MAJORITY)` makes the core accept half of
 //! the votes. One of eight runs of the scenario `even_split` must then break the invariant `MAJORITY`.
 
-use gms_core::protocol::planted::Planted::{self, *};
+use gms_core::planted::Planted;
+use gms_core::planted::Planted::*;
 use gms_sim::scenario::Row;
 use gms_sim::{Scenario, World, mixed};
 

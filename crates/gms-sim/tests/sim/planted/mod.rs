@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cases::{CASES, CRONTABS, Case, MASKED, MIXED, Masked, REPLICAS, SETTINGS, SINGLE, Workload};
-use gms_core::protocol::planted::{Planted, plant};
+use gms_core::planted::{Planted, plant};
 use gms_sim::run;
 
 use crate::replicas::reunion;
