@@ -45,7 +45,7 @@ manual() {
 builds() {
     local crate
     # Within the workspace, one crate can hide that another forgot to ask for a dependency's feature.
-    for crate in gms-{core,net,udp,quic,sentinel,sim,conformance,api,http}; do
+    for crate in gms-{core,net,udp,quic,sentinel,sim,conformance,api,http,worker}; do
         step 10m "builds: $crate alone" cargo check -p "$crate" --locked
     done
     for crate in gms-* {crates,testing}/gms-*; do

@@ -95,8 +95,6 @@ pub mod seeds;
 pub mod transport;
 pub mod view;
 pub mod wire;
-#[doc(hidden)]
-pub mod worker;
 
 mod compat;
 mod facts;

@@ -22,6 +22,8 @@ const FUNCTION_LINES_MAX: usize = 70;
 const TEXT_EXTENSIONS: &[&str] = &["rs", "md", "toml", "sh", "yml", "yaml", "txt", "html", "css", "js"];
 /// This file, which names what it forbids.
 const SELF: &str = "gms-core/tests/tidy.rs";
+/// The crates whose rules the simulator runs.
+const STATE_MACHINES: [&str; 2] = ["gms-core/src", "crates/gms-worker/src"];
 /// The faults that tests plant.
 const PLANTED: &str = "gms-core/src/planted.rs";
 
@@ -71,10 +73,10 @@ fn the_pure_part_is_pure() {
         ["gms-core/src/view/decoded.rs", "gms-core/src/view/pages.rs", "gms-core/src/view/rows.rs"];
     // `planted.rs` has state only with the feature `planted`, and another rule looks who turns that on.
     let edge = ["planted", "clock", "platform", "runtime", "transport"].map(in_core);
-    let impure = outside(inside(product_files(), &["gms-core/src"]), &edge)
+    let impure = outside(inside(product_files(), &STATE_MACHINES), &edge)
         .flat_map(|file| code_hits(&file, &BANNED.concat()))
         .filter(|hit| !(LAZY.iter().any(|file| hit.starts_with(file)) && hit.ends_with("OnceLock")));
-    expect_none("in the pure part of gms-core (time and chance are arguments; use Vec or BTreeMap)", impure);
+    expect_none("in the pure part (time and chance are arguments; use Vec or BTreeMap)", impure);
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn planted_faults_are_used_and_never_shipped() {
     let names = list.lines().filter_map(|line| line.trim().strip_suffix(','));
     let names: Vec<&str> = names.filter(|name| name.chars().all(char::is_alphanumeric)).collect();
     assert!(names.len() > 30, "found only {names:?} in {PLANTED}");
-    let code: String = outside(inside(product_files(), &["gms-core/src"]), &[PLANTED])
+    let code: String = outside(inside(product_files(), &STATE_MACHINES), &[PLANTED])
         .map(|file| code_only(file.product()))
         .collect();
     let mut wrong = Vec::new();

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use gms_core::clients::{ClaimId, ClaimState};
 use gms_core::engine::OrderId;
 use gms_core::roles::{CrontabReport, Notice, Order, Outcome, Progress, Run};
-use gms_core::worker::{Calendar, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker};
 use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
+use gms_worker::{Calendar, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker};
 
 use crate::lineages::Lineage;
 use crate::network::Host;

@@ -33,4 +33,4 @@ pub(crate) use task::{Account, CronFile, FileState, Roster, Source, Task};
 
 /// The way into the driver's loop. Each input is the end of something that the worker has asked for, or news of one
 /// job, so the number of jobs bounds the queue.
-type Inputs = tokio::sync::mpsc::UnboundedSender<gms_core::worker::Input>;
+type Inputs = tokio::sync::mpsc::UnboundedSender<gms_worker::Input>;

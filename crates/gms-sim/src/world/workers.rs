@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use gms_core::clients::ClaimId;
 use gms_core::engine::ClaimRelease;
 use gms_core::roles::{CrontabCopy, CrontabReport, Trouble};
-use gms_core::worker::{Input, JobId, JobInput, Members, Output, Reload, Request, Worker};
 use gms_core::{RoleOptions, Timestamp};
+use gms_worker::{Input, JobId, JobInput, Members, Output, Reload, Request, Worker};
 
 use crate::client::Takes;
 use crate::client::job::{JOB, default_period};

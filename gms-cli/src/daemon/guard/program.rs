@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::worker::JobInput;
+use gms_worker::JobInput;
 
 use super::caller::Caller;
 use super::capture::Tail;

@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
-use gms_core::worker::JobInput;
+use gms_worker::JobInput;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 use tokio::sync::oneshot;

@@ -15,8 +15,8 @@ use std::process::ExitStatus;
 use std::sync::Once;
 use std::time::Duration;
 
-use gms_core::worker::{Ended, JobInput};
 use gms_core::{Timestamp, clock};
+use gms_worker::{Ended, JobInput};
 use signal_hook::consts::SIGKILL;
 use tokio::time::sleep;
 

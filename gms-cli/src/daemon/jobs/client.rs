@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::worker::{Finish, JobKind, LockSpec, Reason};
+use gms_worker::{Finish, JobKind, LockSpec, Reason};
 use signal_hook::consts::SIGTERM;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_core::roles::{CrontabCopy, CrontabEdit, CrontabReport};
-use gms_core::worker::{Finish, JobId, JobInput, Reload};
+use gms_worker::{Finish, JobId, JobInput, Reload};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -11,10 +11,8 @@ use std::time::Duration;
 
 use gms_api::RunOutput;
 use gms_core::roles::Trouble;
-use gms_core::worker::{
-    Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Reload, Request, Worker,
-};
 use gms_core::{Timestamp, clock};
+use gms_worker::{Call, Finish, Input, JobId, JobInput, JobOutput, Members, Output, Reload, Request, Worker};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use gms_core::worker::{Input, JobId, JobInput};
 use gms_core::{Timestamp, clock};
+use gms_worker::{Input, JobId, JobInput};
 use tokio::process::Command;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gms_api::client::Client;
 use gms_core::clock;
-use gms_core::worker::Start;
+use gms_worker::Start;
 use tokio::time::sleep;
 
 use super::member::Member;

@@ -14,7 +14,7 @@ use gms_api::client::Client;
 use gms_api::{ClaimRequest, Definition};
 use gms_core::RoleOptions;
 use gms_core::roles::{Progress, Report};
-use gms_core::worker::{Calendar, JobKind, JobSpec, ScheduleSpec};
+use gms_worker::{Calendar, JobKind, JobSpec, ScheduleSpec};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use tokio::sync::watch;
 

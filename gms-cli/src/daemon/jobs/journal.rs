@@ -12,7 +12,7 @@ use std::sync::Arc;
 use gms_api::PastRun;
 use gms_core::Token;
 use gms_core::roles::{Outcome, Progress, Run};
-use gms_core::worker::Event;
+use gms_worker::Event;
 use tracing::field::Empty;
 use tracing::{debug, error, info, warn};
 

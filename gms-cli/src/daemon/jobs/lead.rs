@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use gms_core::worker::Finish;
 use gms_core::{Gms, RoleError};
 use gms_http::daemon::RunKeeper;
+use gms_worker::Finish;
 use tokio::sync::oneshot;
 
 use super::crontab;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use gms_core::clients::ClaimId;
 use gms_core::internal::replica_report;
-use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
 use gms_core::{ClaimError, Gms, Role, Timestamp, Token, Turn, clock};
 use gms_http::daemon::RunKeeper;
+use gms_worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 

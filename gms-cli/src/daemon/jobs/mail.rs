@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use gms_api::PastRun;
 use gms_core::roles::Trouble;
-use gms_core::worker::{Input, JobId, JobInput};
 use gms_text::escape;
+use gms_worker::{Input, JobId, JobInput};
 use tokio::sync::mpsc;
 
 use super::Inputs;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use gms_core::clock;
 use gms_core::roles::Trouble;
-use gms_core::worker::{Input, JobId, JobInput};
+use gms_worker::{Input, JobId, JobInput};
 
 use super::Inputs;
 use super::job::Job;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use gms_api::RunOutput;
 use gms_core::roles::{Outcome, Run};
-use gms_core::worker::{Ended, Input, JobId, JobInput, RunEnd, Start};
+use gms_worker::{Ended, Input, JobId, JobInput, RunEnd, Start};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::job::{Job, Kind};

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use gms_core::clients::{self, ClaimId, ClaimRequest, SessionId, StoppedTurn};
 use gms_core::engine::{ClaimCall, ClaimRelease};
-use gms_core::worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
 use gms_core::{ClaimError, Timestamp, Token};
+use gms_worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
 
 use crate::draws::Situation;
 use crate::jobs::Server;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use gms_core::engine::ClaimRelease;
 use gms_core::roles::{JobState, Order, Run};
-use gms_core::worker::Input;
+use gms_worker::Input;
 
 use crate::client::Takes;
 use crate::client::job::Job;

@@ -10,8 +10,8 @@
 //! whether the program has ended. `Ended::Told` means that a signal ended it.
 
 use gms_core::roles::Outcome;
-use gms_core::worker::{Ended, Event, Input, JobId, JobInput, JobOutput, Start};
 use gms_core::{Timestamp, Token};
+use gms_worker::{Ended, Event, Input, JobId, JobInput, JobOutput, Start};
 
 use crate::client::Work;
 use crate::draws::Situation;

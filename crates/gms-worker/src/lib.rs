@@ -7,9 +7,8 @@
 //! request.
 //!
 //! The worker is a state machine without I/O. `gms lead`, `gms lock`, `gms cron` and the simulator
-//! drive it, so the tested code is the code that ships. It is meant for those crates, so the
-//! documentation hides it. Its released items must still stay compatible: only those in `internal`
-//! may change.
+//! drive it, so the tested code is the code that ships. It is meant for them, and promises no
+//! stable API.
 //!
 //! The *driver* is the caller that does the I/O. It calls [`Worker::handle`] for each input, and
 //! then drains [`Worker::poll_output`]. It sends [`Input::Timeout`] at [`Worker::poll_timeout`]. An
@@ -32,9 +31,9 @@ mod spec;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::clients::ClaimId;
-use crate::model::small_map::SmallMap;
-use crate::time::Timestamp;
+use gms_core::Timestamp;
+use gms_core::clients::ClaimId;
+use litemap::LiteMap;
 
 use claim::OpenClaim;
 use context::{Context, MemberState, SentRequest, WallClockSample};
@@ -54,9 +53,9 @@ const SESSION_AGAIN: u32 = 12;
 #[derive(Debug)]
 pub struct Worker {
     cx: Context,
-    jobs: SmallMap<JobId, Box<WorkerJob>>,
+    jobs: LiteMap<JobId, Box<WorkerJob>>,
     /// The jobs with each name, oldest first. Only the first is at work.
-    names: SmallMap<String, VecDeque<JobId>>,
+    names: LiteMap<String, VecDeque<JobId>>,
     timers: BTreeSet<(Timestamp, JobId)>,
 }
 
@@ -79,7 +78,7 @@ impl Worker {
             members: (0..count).map(|_| MemberState::default()).collect(),
             ..Context::default()
         };
-        Self { cx, jobs: SmallMap::new(), names: SmallMap::new(), timers: BTreeSet::new() }
+        Self { cx, jobs: LiteMap::new(), names: LiteMap::new(), timers: BTreeSet::new() }
     }
 
     /// Handles an input, and everything that is due.

@@ -9,11 +9,9 @@ use std::time::Duration;
 
 use super::calls::{Answer, JobId, Obstacle, Request, Status};
 use super::spec::JobSpec;
-use crate::clients::ClaimId;
-use crate::model::crontab::CrontabReport;
-use crate::model::token::Token;
-use crate::roles::{Notice, Outcome, Progress, Run, Trouble};
-use crate::time::Timestamp;
+use gms_core::clients::ClaimId;
+use gms_core::roles::{CrontabReport, Notice, Outcome, Progress, Run, Trouble};
+use gms_core::{Timestamp, Token};
 
 /// What has happened.
 #[derive(Clone, Debug)]

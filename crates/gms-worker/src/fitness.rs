@@ -13,11 +13,9 @@ use std::time::Duration;
 use super::context::Context;
 use super::io::Event;
 use super::spec::JobSpec;
-use crate::model::candidacy::Findings;
-use crate::model::crontab::CrontabReport;
-use crate::model::small_map::SmallMap;
-use crate::roles::{Report, Trouble, Unfit};
-use crate::time::Timestamp;
+use gms_core::Timestamp;
+use gms_core::roles::{CrontabReport, Findings, Report, Trouble, Unfit};
+use litemap::LiteMap;
 
 /// The first pause. It doubles each time: a program that fails on all hosts keeps moving between
 /// them, and the cluster must agree on several view changes for each move.
@@ -43,7 +41,7 @@ pub(super) struct Fitness {
     /// Whether the last run left its work to a background process.
     pub(super) has_daemonized: bool,
     /// Each with its whole detail.
-    troubles: SmallMap<Trouble, String>,
+    troubles: LiteMap<Trouble, String>,
     lapses: u32,
     lapse_shown_until: Option<Timestamp>,
     is_failing: bool,

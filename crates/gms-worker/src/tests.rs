@@ -3,10 +3,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::clients::{ClaimId, TurnSecret};
-use crate::roles::{Action, Entry, Notice, Outcome, Progress, Run};
-use crate::worker::*;
-use crate::{Timestamp, Token};
+use gms_core::clients::{ClaimId, TurnSecret};
+use gms_core::roles::{Action, Entry, Notice, Outcome, Progress, Run};
+use gms_core::{Timestamp, Token};
+
+use super::*;
 
 const T: Duration = Duration::from_secs(4);
 const JOB: JobId = JobId(0);
@@ -423,7 +424,7 @@ fn a_finished_service_repeats_a_lost_report() {
     for _ in 0..3 {
         assert!(!asks!(bench, Call::Close(_)));
         let request = answer!(bench, Call::Report(..), fails(Reason::Unavailable));
-        assert_matches!(request.call, Call::Report(_, report) if report == crate::roles::Report::finished());
+        assert_matches!(request.call, Call::Report(_, report) if report == gms_core::roles::Report::finished());
     }
     assert!(asks!(bench, Call::Close(_)));
 }

@@ -10,10 +10,10 @@ use std::time::Duration;
 use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
 use super::session::WorkerSession;
-use crate::clients::ClaimId;
-use crate::facts::seat_clocks::owners_time;
-use crate::model::small_map::SmallMap;
-use crate::time::Timestamp;
+use gms_core::Timestamp;
+use gms_core::clients::ClaimId;
+use gms_core::roles::owners_time;
+use litemap::LiteMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Context {
@@ -30,8 +30,8 @@ pub(super) struct Context {
     /// Whether a second stop signal came. It also stops the runs that were allowed to finish.
     pub(super) is_stopped_twice: bool,
     /// The job of each open claim.
-    pub(super) claims: SmallMap<ClaimId, JobId>,
-    pub(super) in_flight: SmallMap<u64, SentRequest>,
+    pub(super) claims: LiteMap<ClaimId, JobId>,
+    pub(super) in_flight: LiteMap<u64, SentRequest>,
     pub(super) outputs: VecDeque<Output>,
     /// The job that is being advanced.
     pub(super) job: Option<JobId>,

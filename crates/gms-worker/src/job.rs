@@ -16,7 +16,7 @@ use super::io::{Ended, Event, Finish, JobInput, Reload};
 use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::scheduler::{Parts, Scheduler};
 use super::spec::{JobKind, JobSpec};
-use crate::time::Timestamp;
+use gms_core::Timestamp;
 
 #[derive(Debug)]
 pub(super) struct WorkerJob {

@@ -10,10 +10,9 @@
 use std::time::Duration;
 
 use super::calls::{Call, Renewal};
-use crate::clients::ClaimId;
-use crate::model::small_map::SmallMap;
-use crate::model::token::Token;
-use crate::time::Timestamp;
+use gms_core::clients::ClaimId;
+use gms_core::{Timestamp, Token};
+use litemap::LiteMap;
 
 /// Keeps renewals below the member's limit on requests, however short the member timeout is.
 const PAUSE_MIN: Duration = Duration::from_millis(3);
@@ -42,9 +41,9 @@ pub(super) struct WorkerSession {
     /// Whether the member has responded in this session.
     pub(super) is_established: bool,
     /// The fencing token of the turn that each claim renews, or `None` if it renews no turn.
-    pub(super) claims: SmallMap<ClaimId, Option<Token>>,
+    pub(super) claims: LiteMap<ClaimId, Option<Token>>,
     /// The changes that have not been sent yet.
-    changed: SmallMap<ClaimId, Option<Token>>,
+    changed: LiteMap<ClaimId, Option<Token>>,
     forget: Vec<ClaimId>,
     /// Whether a change should interrupt the long poll.
     is_urgent: bool,

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::context::Context;
 use super::io::{Event, JobOutput};
-use crate::roles::Notice;
-use crate::time::Timestamp;
+use gms_core::roles::Notice;
+use gms_core::{Timestamp, planted};
 
 /// The pause doubles, so ten tries outlast eight minutes of trouble.
 const TRIES_MAX: u32 = 10;

@@ -10,9 +10,9 @@
 use std::time::Duration;
 
 use super::context::Context;
-use crate::clients::ClaimId;
-use crate::roles::{Entry, Progress};
-use crate::time::Timestamp;
+use gms_core::clients::ClaimId;
+use gms_core::roles::{Entry, Progress};
+use gms_core::{Timestamp, planted};
 
 /// How often the pause between repeats doubles. Without that backoff, the repeats would add load to
 /// a member that is already slow.

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use crate::clients::{ClaimError, ClaimId, ClaimState, TurnSecret};
-use crate::model::token::Token;
-use crate::roles::{Entry, Progress, Report};
+use gms_core::Token;
+use gms_core::clients::{ClaimError, ClaimId, ClaimState, TurnSecret};
+use gms_core::roles::{Entry, Progress, Report};
 
 /// Names a job. The driver picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

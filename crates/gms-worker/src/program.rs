@@ -7,8 +7,8 @@
 use super::claim::OpenClaim;
 use super::context::Context;
 use super::io::{Ended, Finish, JobOutput, Start};
-use crate::roles::Run;
-use crate::time::Timestamp;
+use gms_core::Timestamp;
+use gms_core::roles::Run;
 
 /// The exit code after a run timeout, as `timeout(1)` has it.
 pub(super) const TIMED_OUT: i32 = 124;

@@ -17,10 +17,9 @@ use super::context::{Context, SentRequest};
 use super::io::Event;
 use super::outbox::UpdateOutbox;
 use super::spec::JobSpec;
-use crate::clients::{ClaimId, TurnSecret};
-use crate::model::token::Token;
-use crate::roles::{Report, Unfit};
-use crate::time::Timestamp;
+use gms_core::clients::{ClaimId, TurnSecret};
+use gms_core::roles::{Report, Unfit};
+use gms_core::{Timestamp, Token};
 
 /// The pause after all members were tried.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);

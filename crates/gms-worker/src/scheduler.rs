@@ -19,9 +19,8 @@ use super::notices::Notifier;
 use super::outbox::UpdateOutbox;
 use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::spec::ScheduleSpec;
-use crate::model::token::Token;
-use crate::roles::{Action, Notice, Outcome, Planner, Progress, Run, Step};
-use crate::time::Timestamp;
+use gms_core::roles::{Action, Notice, Outcome, Planner, Progress, Run, Step};
+use gms_core::{Timestamp, Token};
 
 /// How much later than the program the worker may hear of a signal that both got.
 const SIGNAL_LAG: Duration = Duration::from_millis(200);

@@ -8,9 +8,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::model::crontab::CrontabReport;
-use crate::model::token::Token;
-use crate::roles::{Planner, Progress};
+use gms_core::Token;
+use gms_core::roles::{CrontabReport, Planner, Progress};
 
 /// Where a worker gets its turns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
