@@ -44,9 +44,9 @@ use refusals::Attempt;
 use sessions::Sessions;
 use stopped::StoppedTurns;
 
-pub use crate::model::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
-pub use crate::model::refusals::ClaimError;
-pub use crate::model::secret::{StoppedTurn, TurnSecret};
+pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
+pub use crate::model::roles::refusals::ClaimError;
+pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use claim::TurnDeadline;
 #[doc(hidden)]
 pub use sessions::{Renewal, Renewed, SessionId};
@@ -333,7 +333,7 @@ impl Clients {
         text: &str,
     ) -> Result<ClaimState, ClaimError> {
         let claim = self.claims.get(&id).ok_or(ClaimError::Expired)?;
-        if !crate::model::options::is_address(text) {
+        if !crate::model::roles::options::is_address(text) {
             return Err(ClaimError::Address(text.into()));
         }
         let state = claim.state(now, node)?;

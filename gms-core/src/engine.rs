@@ -44,7 +44,7 @@ use crate::membership::replicas::lookups::Lookups;
 use crate::membership::replicas::{ReplicaSetup, changeover, members_only_name};
 use crate::membership::{leaving, stored_seeds};
 use crate::message::{Note, NoteBody};
-use crate::model::secret::TurnKey;
+use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::node::Node;
 use crate::node::replica::Replica;

@@ -15,8 +15,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::request::RoleWish;
-use crate::model::secret::TurnKey;
+use crate::model::roles::request::RoleWish;
+use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::wire::container::{self, Lineage, ReplicaField};

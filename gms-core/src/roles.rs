@@ -33,16 +33,16 @@ mod turns;
 
 pub use crate::facts::seat_clocks::owners_time;
 #[doc(hidden)]
-pub use crate::model::candidacy::Trouble;
-pub use crate::model::candidacy::{Candidacy, Findings, Report, Unfit};
-pub use crate::model::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
-pub use crate::model::job::{
+pub use crate::model::roles::candidacy::Trouble;
+pub use crate::model::roles::candidacy::{Candidacy, Findings, Report, Unfit};
+pub use crate::model::roles::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
+pub use crate::model::roles::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
 };
-pub use crate::model::label::label;
-pub use crate::model::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
-pub use crate::model::refusals::{MoveRefusal, ScheduleConflict};
-pub use crate::model::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
+pub use crate::model::roles::label::label;
+pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
+pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
+pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
 pub use crate::view::table::{Move, Owner, Role, RoleChange};
 pub use crontabs::copy::CrontabCopy;
 #[doc(hidden)]
@@ -53,8 +53,8 @@ pub use planner::{Planner, Step};
 pub use turns::Turns;
 
 #[cfg(feature = "runtime")]
-pub(crate) use crate::model::label::appearance;
-pub(crate) use crate::model::request::shard_of;
+pub(crate) use crate::model::roles::label::appearance;
+pub(crate) use crate::model::roles::request::shard_of;
 pub(crate) use assignment::{has_idle_role, waiting_roles};
 pub(crate) use jobs::job_rows;
 #[cfg(feature = "runtime")]

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{MEMBER_TIMEOUT_MAX, Timing, TimingOverrides};
 use crate::member::Member;
 use crate::message::Ballot;
-use crate::model::job::{Entry, JobUpdate};
+use crate::model::roles::job::{Entry, JobUpdate};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName, SeedsTag};
 use crate::view::{Having, View};

@@ -13,7 +13,9 @@
 
 use std::time::Duration;
 
-use crate::model::request::Kind;
+use crate::model::roles::claim::{ClaimRequest, ClaimState, ClientTurn};
+use crate::model::roles::refusals::ClaimError;
+use crate::model::roles::request::Kind;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::node::Node;
@@ -21,8 +23,6 @@ use crate::roles::{Cause, Progress, shard_of};
 use crate::time::Timestamp;
 
 use super::refusals::{obstacle, wait_reason};
-use crate::model::claim::{ClaimRequest, ClaimState, ClientTurn};
-use crate::model::refusals::ClaimError;
 
 impl ClaimRequest {
     /// A role or a share of a group for the member's own process.

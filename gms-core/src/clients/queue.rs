@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::io::RoleCommand;
+use crate::model::roles::claim::{ClaimId, ClaimRequest};
 use crate::model::small_map::SmallMap;
 use crate::node::Node;
 use crate::roles::{RequestOptions, Trouble, moves_max};
@@ -20,7 +21,6 @@ use crate::time::Timestamp;
 
 use super::claim::{Claim, is_wanted_elsewhere};
 use super::refusals::obstacle;
-use crate::model::claim::{ClaimId, ClaimRequest};
 
 /// Most clients for one role that a member lists in the view.
 const LISTED_MAX: usize = 8;

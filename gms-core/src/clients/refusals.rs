@@ -11,13 +11,12 @@
 //! own process. `node.turns()` tracks the roles that the member requests and holds.
 
 use crate::event::State;
+use crate::model::roles::claim::ClaimRequest;
+use crate::model::roles::refusals::ClaimError;
 use crate::node::Node;
 use crate::roles::{OptionError, Owner, ROLES_MAX, is_role_name, names_max};
 use crate::time::Timestamp;
 use crate::view::View;
-
-use crate::model::claim::ClaimRequest;
-use crate::model::refusals::ClaimError;
 
 /// What is wrong with the request itself.
 pub(super) fn malformed(request: &ClaimRequest) -> Option<ClaimError> {

@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::model::claim::{ClaimId, ClaimState};
-use crate::model::refusals::ClaimError;
+use crate::model::roles::claim::{ClaimId, ClaimState};
+use crate::model::roles::refusals::ClaimError;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::node::Node;

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::member::is_name;
-use crate::model::secret::{StoppedTurn, TurnKey};
+use crate::model::roles::secret::{StoppedTurn, TurnKey};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::node::Node;

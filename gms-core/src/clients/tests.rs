@@ -397,7 +397,7 @@ fn a_closed_group_wins_no_shard_back() {
 #[test]
 fn a_printed_record_hides_the_key_of_its_secrets() {
     let mut record = member(0);
-    record.set_extension(Some(&crate::model::secret::TurnKey([77; 32])));
+    record.set_extension(Some(&crate::model::roles::secret::TurnKey([77; 32])));
     assert_ne!(record, member(0));
     assert_eq!(format!("{record:?}"), format!("{:?}", member(0)));
 }

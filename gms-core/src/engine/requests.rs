@@ -14,7 +14,7 @@ use crate::event::State;
 use crate::io::{Command, CommandError, ForgetError, Input, MoveError, OrderError, SeedsError};
 use crate::member::MemberId;
 use crate::membership::seed_plan::Target;
-use crate::model::options::RoleOptions;
+use crate::model::roles::options::RoleOptions;
 use crate::model::token::Token;
 use crate::roles::{Entry, Order, Progress, Report};
 use crate::seeds::SeedProgress;

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use crate::model::job::Entry;
+use crate::model::roles::job::Entry;
 use crate::model::token::Token;
 use crate::node::Node;
 use crate::snapshot::{Memo, Schedules, TOKEN_HEADROOM};

@@ -6,7 +6,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::evidence::{Verdict, rounded};
-use crate::model::label::{is_mark, label};
+use crate::model::roles::label::{is_mark, label};
 
 use super::causes::{OwnSettings, lines};
 use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};

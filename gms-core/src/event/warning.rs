@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::config::MEMBERS_MAX;
-use crate::model::label::label;
+use crate::model::roles::label::label;
 use crate::seeds::{SeedList, SeedName, names};
 
 /// Something that needs an operator. It prints as what is wrong, and [`Warning::advice`] says what

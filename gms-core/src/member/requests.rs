@@ -10,12 +10,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::job::JobUpdate;
-use crate::model::request::{
+use crate::model::roles::job::JobUpdate;
+use crate::model::roles::request::{
     Kind, MEMBER_ROLES_MAX, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_of,
 };
-use crate::model::scope::Scope;
-use crate::model::secret::TurnKey;
+use crate::model::roles::scope::Scope;
+use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::wire::v2::{self, RawRequests};
 use crate::wire::v3::{self, Extension as _};

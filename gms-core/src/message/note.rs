@@ -5,7 +5,7 @@
 //! reports about roles (jobs and locks), and fragments of messages when streams are blocked.
 
 use super::Head;
-use crate::model::secret::StoppedTurn;
+use crate::model::roles::secret::StoppedTurn;
 
 /// A message between two members of one view. The failure detector does not count it as a sign of
 /// life, and its header has no sequence number or ack.

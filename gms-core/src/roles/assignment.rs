@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
-use crate::model::request::{ROLES_MAX, shard_of};
-use crate::model::scope::Scope;
+use crate::model::roles::request::{ROLES_MAX, shard_of};
+use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::requests::RequestTable;

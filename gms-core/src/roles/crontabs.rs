@@ -21,8 +21,10 @@ use std::collections::BTreeSet;
 
 use crate::facts::Facts;
 use crate::member::Member;
-use crate::model::crontab::{CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin};
-use crate::model::job::{Class, Order, RoleMark};
+use crate::model::roles::crontab::{
+    CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin,
+};
+use crate::model::roles::job::{Class, Order, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::decoded::JobChange;

@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 
 use crate::event::{MemberStatus, Status, Warning};
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::Candidacy;
 use crate::model::identity::is_one_host;
+use crate::model::roles::candidacy::Candidacy;
 use crate::seeds::SeedName;
 use crate::view::requests::RequestTable;
 use crate::view::{Having, View};

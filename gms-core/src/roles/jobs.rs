@@ -19,9 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
-use crate::model::crontab::{CRONTAB_PREFIX, Hold};
-use crate::model::job::{Cause, Class, JobUpdate, Progress, RoleMark, Terms};
-use crate::model::request::ROLES_MAX;
+use crate::model::roles::crontab::{CRONTAB_PREFIX, Hold};
+use crate::model::roles::job::{Cause, Class, JobUpdate, Progress, RoleMark, Terms};
+use crate::model::roles::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::decoded::{JobChange, SCHEDULES_MAX};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::member::{MemberId, NAME_BYTES_MAX, is_name};
-use crate::model::request::{MEMBER_ROLES_MAX, WISHES_MAX, shard_names, shard_of};
+use crate::model::roles::request::{MEMBER_ROLES_MAX, WISHES_MAX, shard_names, shard_of};
 use crate::view::{Having, View};
 
 /// Most requests of all members together, though each member may always have [`WISHES_MAX`]. With

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use crate::member::{Member, MemberId};
-use crate::model::request::shard_of;
+use crate::model::roles::request::shard_of;
 use crate::model::small_map::SmallMap;
 use crate::view::ViewId;
 use crate::view::requests::RequestTable;

@@ -8,8 +8,8 @@
 //! member that knows of a handover may therefore change its target.
 
 use crate::member::MemberId;
-use crate::model::label::label;
-use crate::model::refusals::MoveRefusal;
+use crate::model::roles::label::label;
+use crate::model::roles::refusals::MoveRefusal;
 use crate::model::token::Token;
 use crate::view::table::Move;
 use crate::view::{View, ViewId};

@@ -9,10 +9,10 @@
 use std::collections::BTreeSet;
 
 use crate::member::Member;
-use crate::model::candidacy::{Candidacy, Unfit};
-use crate::model::crontab::Hold;
-use crate::model::job::{Outcome, Progress, RoleMark, Run};
-use crate::model::request::{RoleRequest, shard_of};
+use crate::model::roles::candidacy::{Candidacy, Unfit};
+use crate::model::roles::crontab::Hold;
+use crate::model::roles::job::{Outcome, Progress, RoleMark, Run};
+use crate::model::roles::request::{RoleRequest, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::table::Role;

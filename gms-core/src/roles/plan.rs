@@ -10,7 +10,7 @@
 //! doubt. Leaving a role out can only delay its change, and never gives it two owners.
 
 use crate::facts::Facts;
-use crate::model::scope::{COMPARED_MAX, Scope};
+use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::view::Change;
 use crate::view::table::{Move, RoleChange};
 

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use crate::model::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
+use crate::model::roles::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
 use crate::model::token::Token;
 
 /// Most consecutive missed slots that are counted. A job that runs every second misses millions in

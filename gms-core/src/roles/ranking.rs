@@ -14,10 +14,10 @@
 use std::collections::BTreeSet;
 
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::{Candidacy, Trouble};
-use crate::model::refusals::ScheduleConflict;
-use crate::model::request::shard_of;
-use crate::model::scope::Scope;
+use crate::model::roles::candidacy::{Candidacy, Trouble};
+use crate::model::roles::refusals::ScheduleConflict;
+use crate::model::roles::request::shard_of;
+use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::view::View;
 use crate::view::requests::RequestTable;

@@ -20,7 +20,7 @@ use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::NoteBody;
-use crate::model::job::{Class, Progress, RoleMark, Terms};
+use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::seeds::quorum;

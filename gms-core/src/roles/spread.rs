@@ -11,8 +11,8 @@
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::Candidacy;
-use crate::model::job::{Cause, RoleMark};
+use crate::model::roles::candidacy::Candidacy;
+use crate::model::roles::job::{Cause, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
-use crate::model::job::JobUpdate;
-use crate::model::scope::Scope;
-use crate::model::secret::{StoppedTurn, TurnKey};
+use crate::model::roles::job::JobUpdate;
+use crate::model::roles::scope::Scope;
+use crate::model::roles::secret::{StoppedTurn, TurnKey};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::time::Timestamp;
@@ -371,7 +371,7 @@ fn is_calm(facts: &Facts, role: &Role) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::scope::Scope;
+    use crate::model::roles::scope::Scope;
     use crate::roles::RoleWish;
     use crate::roles::testing::Fixture;
 

@@ -20,12 +20,12 @@ use std::sync::Arc;
 
 use crate::event::{Event, Lease};
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::{Cause, Entry, JobUpdate, Order, Progress};
-use crate::model::options::RoleOptions;
-use crate::model::request::{Kind, shard_names, shard_of};
-use crate::model::scope::Scope;
-use crate::model::secret::TurnKey;
+use crate::model::roles::candidacy::{Candidacy, Report};
+use crate::model::roles::job::{Cause, Entry, JobUpdate, Order, Progress};
+use crate::model::roles::options::RoleOptions;
+use crate::model::roles::request::{Kind, shard_names, shard_of};
+use crate::model::roles::scope::Scope;
+use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::time::Timestamp;
 use crate::view::table::Owner;

@@ -18,7 +18,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::member::Member;
-use crate::model::job::Terms;
+use crate::model::roles::job::Terms;
 use crate::model::token::Token;
 use crate::seeds::quorum;
 use crate::view::{Change, View};

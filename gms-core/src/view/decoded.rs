@@ -14,9 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::{MemberId, is_name};
-use crate::model::crontab::{CRONTAB_PREFIX, Hosts};
-use crate::model::job::{Class, Progress, RoleMark, Terms};
-use crate::model::request::ROLES_MAX;
+use crate::model::roles::crontab::{CRONTAB_PREFIX, Hosts};
+use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
+use crate::model::roles::request::ROLES_MAX;
 use crate::model::token::Token;
 use crate::wire::{v2, v3};
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::View;
 use super::change::Change;
 use crate::member::{Member, Shortened};
-use crate::model::scope::COMPARED_MAX;
+use crate::model::roles::scope::COMPARED_MAX;
 
 /// The limit on the expanded size of one change or request: what a frame could carry uncompressed.
 const EXPANDED_BYTES_MAX: usize = 4 << 20;

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use crate::member::{Member, MemberId, Shortened};
-use crate::model::candidacy::Candidacy;
-use crate::model::job::JobUpdate;
-use crate::model::request::{RoleRequest, WISHES_MAX};
-use crate::model::scope::Scope;
+use crate::model::roles::candidacy::Candidacy;
+use crate::model::roles::job::JobUpdate;
+use crate::model::roles::request::{RoleRequest, WISHES_MAX};
+use crate::model::roles::scope::Scope;
 
 /// The request details, such as schedules and addresses, of each member that has any.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -16,7 +16,7 @@ use super::pages::{Pages, Row};
 use super::table::{Owner, Role, RoleChange};
 use super::{Having, View};
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
-use crate::model::request::{ROLES_MAX, shard_names, shard_of};
+use crate::model::roles::request::{ROLES_MAX, shard_names, shard_of};
 use crate::wire::v2::{is_job_row, is_terms_row};
 use crate::wire::v3::JOB_ROW_BYTES_MAX;
 

@@ -9,8 +9,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, MemberId};
-use crate::model::request::{shard_names, shard_of};
-use crate::model::scope::Scope;
+use crate::model::roles::request::{shard_names, shard_of};
+use crate::model::roles::scope::Scope;
 use crate::model::token::Token;
 use crate::wire::v2::is_job_row;
 

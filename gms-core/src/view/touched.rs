@@ -4,7 +4,7 @@
 //! whose owner and candidates stay. These yield names. Any other change may move work between
 //! members, or change how they rank, and so yields [`Scope::All`].
 
-use crate::model::scope::{Scope, unmatched};
+use crate::model::roles::scope::{Scope, unmatched};
 use crate::wire::v2;
 
 use super::{Change, View};

@@ -18,9 +18,9 @@ mod touched;
 
 use std::collections::BTreeMap;
 
-use crate::model::job::{Class, JobUpdate, RoleMark, Terms};
-use crate::model::options::{is_address, is_schedule};
-use crate::model::request::{Kind, RoleRequest};
+use crate::model::roles::job::{Class, JobUpdate, RoleMark, Terms};
+use crate::model::roles::options::{is_address, is_schedule};
+use crate::model::roles::request::{Kind, RoleRequest};
 use crate::model::token::Token;
 
 use super::decode::{read_value, value_bytes};

@@ -21,12 +21,12 @@ mod layout;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::model::candidacy::{Candidacy, Findings, Report};
-use crate::model::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
-use crate::model::job::{
+use crate::model::roles::candidacy::{Candidacy, Findings, Report};
+use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
+use crate::model::roles::job::{
     Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
 };
-use crate::model::secret::TurnKey;
+use crate::model::roles::secret::TurnKey;
 
 use super::decode::{read_large_value, read_value, value_bytes};
 

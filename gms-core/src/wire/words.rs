@@ -4,7 +4,7 @@
 //! their own, which this build always sends. But 0.1.11 leaves the bytes out if the words say it all.
 //! So the words must stay, and this build turns them into types when they arrive.
 
-use crate::model::candidacy::{DETAIL_BYTES_MAX, Findings, Report, Trouble};
+use crate::model::roles::candidacy::{DETAIL_BYTES_MAX, Findings, Report, Trouble};
 
 use super::decode::{read_value, value_bytes};
 

@@ -9,7 +9,7 @@
 
 use super::header::{Reader, write_number};
 use crate::message::{NoteBody, QuietList};
-use crate::model::secret::{StoppedTurn, TurnSecret};
+use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::model::token::Token;
 use crate::wire::decode::DecodeError;
 

@@ -10,7 +10,7 @@ use crate::health::early_warning;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{FrameBody, Message, Note, NoteBody};
-use crate::model::secret::StoppedTurn;
+use crate::model::roles::secret::StoppedTurn;
 
 use super::InView;
 

@@ -2,7 +2,7 @@ use std::assert_matches;
 
 use super::*;
 use crate::evidence::Accusation;
-use crate::model::request::{Kind, RoleRequest};
+use crate::model::roles::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;

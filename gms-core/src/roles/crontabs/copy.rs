@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
+use crate::model::roles::crontab::{CrontabReport, FLAWED_MAX, FileId, Files, Part};
 use crate::roles::keys::key_hash;
 use crate::wire::decode::value_bytes;
 

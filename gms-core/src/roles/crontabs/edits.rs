@@ -13,8 +13,8 @@
 //! The hard case is the edit's first moment. A host requests its jobs one by one, so the new job may have an
 //! owner before the view shows that the old one is gone there. So its first run waits for that answer.
 
-use crate::model::crontab::{Generation, Hold, Listing};
-use crate::model::job::{Action, Progress};
+use crate::model::roles::crontab::{Generation, Hold, Listing};
+use crate::model::roles::job::{Action, Progress};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::decoded::StoredJob;

@@ -4,7 +4,7 @@
 //! and have removed the other. Only a job that came later can be an edit. A list of siblings would not fit a
 //! job's state, so each job has a [`Generation`] instead.
 
-use crate::model::crontab::Generation;
+use crate::model::roles::crontab::Generation;
 use crate::model::small_map::SmallMap;
 
 use super::{Reconciler, lines};

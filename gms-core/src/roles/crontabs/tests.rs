@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::model::candidacy::{Candidacy, Report};
-use crate::model::job::JobUpdate;
-use crate::model::request::{Kind, RoleRequest};
+use crate::model::roles::candidacy::{Candidacy, Report};
+use crate::model::roles::job::JobUpdate;
+use crate::model::roles::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{CrontabCopy, JobState, RoleWish, job_rows};
 use crate::testing::id;

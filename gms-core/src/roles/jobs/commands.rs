@@ -1,12 +1,12 @@
 //! Applies operators' commands ("orders") to the state of a job in the next view.
 //!
 //! An order stays in its member's record for some views, but must count once. It may also arrive after
-//! one that the operator gave later, which it must not undo: `model/job/orders.rs` has that rule.
+//! one that the operator gave later, which it must not undo: `model/roles/job/orders.rs` has that rule.
 
 use std::cmp::Reverse;
 
-use crate::model::crontab::Hold;
-use crate::model::job::{JobUpdate, Order, RoleMark};
+use crate::model::roles::crontab::Hold;
+use crate::model::roles::job::{JobUpdate, Order, RoleMark};
 
 use super::{JobInputs, NextJobs, clock_ms};
 

@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 
 use crate::member::{Member, MemberId};
-use crate::model::candidacy::Report;
-use crate::model::crontab::{CRONTAB_PREFIX, Hold};
-use crate::model::job::{Cause, RoleMark};
+use crate::model::roles::candidacy::Report;
+use crate::model::roles::crontab::{CRONTAB_PREFIX, Hold};
+use crate::model::roles::job::{Cause, RoleMark};
 use crate::roles::failover::has_two_hosts;
 
 use super::{JobInputs, NextJobs};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::request::Kind;
+use crate::model::roles::request::Kind;
 use crate::roles::testing::Fixture;
 use crate::roles::waiting_roles;
 use crate::testing::*;

@@ -3,7 +3,7 @@ mod stops;
 use std::assert_matches;
 
 use super::*;
-use crate::model::job::Order;
+use crate::model::roles::job::Order;
 
 fn fresh() -> Progress {
     Progress { from_ms: 10, next_ms: Some(20), ..Progress::default().renewed(Token(1)) }

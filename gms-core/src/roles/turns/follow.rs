@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use crate::event::Event;
 use crate::member::MemberId;
-use crate::model::job::{JobUpdate, RoleMark};
-use crate::model::request::Kind;
-use crate::model::scope::{COMPARED_MAX, Scope};
+use crate::model::roles::job::{JobUpdate, RoleMark};
+use crate::model::roles::request::Kind;
+use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::model::token::Token;
 use crate::time::Timestamp;
 use crate::view::View;

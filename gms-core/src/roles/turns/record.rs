@@ -14,11 +14,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::Member;
-use crate::model::candidacy::Candidacy;
-use crate::model::crontab::CRONTAB_PREFIX;
-use crate::model::request::{Kind, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of};
-use crate::model::scope::{COMPARED_MAX, Scope};
-use crate::model::secret::TurnKey;
+use crate::model::roles::candidacy::Candidacy;
+use crate::model::roles::crontab::CRONTAB_PREFIX;
+use crate::model::roles::request::{
+    Kind, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of,
+};
+use crate::model::roles::scope::{COMPARED_MAX, Scope};
+use crate::model::roles::secret::TurnKey;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::limits::next_wishes_max;

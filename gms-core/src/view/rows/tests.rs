@@ -1,7 +1,7 @@
 use fastrand::Rng;
 
 use super::*;
-use crate::model::job::{Class, RoleMark};
+use crate::model::roles::job::{Class, RoleMark};
 use crate::roles::testing::tenants;
 use crate::testing::*;
 use crate::view::ChangeError;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::member::Member;
-use crate::model::request::RoleWish;
+use crate::model::roles::request::RoleWish;
 
 /// The role data that a member's record carries in addition to its list of wishes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use super::testing::{Requests, request_bytes, write_requests};
 use super::*;
 use crate::message::codec::decode_frame;
-use crate::model::candidacy::Candidacy;
+use crate::model::roles::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Unfit};
 use crate::testing::*;

@@ -6,8 +6,8 @@
 //! The hard case is that an attribute names its wish by index, so a new lock renumbers the jobs after
 //! it. A job's attributes are therefore compared by its place among the jobs.
 
-use crate::model::request::RoleWish;
-use crate::model::scope::{Scope, unmatched};
+use crate::model::roles::request::RoleWish;
+use crate::model::roles::scope::{Scope, unmatched};
 use crate::model::token::Token;
 
 use super::{ATTRIBUTE_UPDATE, Extension, FLAG_LOCK, attributes, flags};

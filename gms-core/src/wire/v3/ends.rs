@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{value_of, write_field};
-use crate::model::job::{Action, Entry, Outcome, Progress, Run};
+use crate::model::roles::job::{Action, Entry, Outcome, Progress, Run};
 
 pub(super) const STOP: u8 = 40;
 const OUTCOMES: u8 = 41;

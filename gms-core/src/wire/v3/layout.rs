@@ -8,8 +8,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::candidacy::{self, Unfit};
-use crate::model::job::{self, Action, Cause, Outcome};
+use crate::model::roles::candidacy::{self, Unfit};
+use crate::model::roles::job::{self, Action, Cause, Outcome};
 use crate::model::token::Token;
 
 #[derive(Serialize, Deserialize)]

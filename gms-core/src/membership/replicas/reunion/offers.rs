@@ -13,7 +13,7 @@ use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::Member;
 use crate::message::NoteBody;
-use crate::model::job::{Class, RoleMark};
+use crate::model::roles::job::{Class, RoleMark};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::{Memo, Summary};

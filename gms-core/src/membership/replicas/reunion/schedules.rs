@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::crontab::Hold;
-use crate::model::job::{Class, Progress, RoleMark};
+use crate::model::roles::crontab::Hold;
+use crate::model::roles::job::{Class, Progress, RoleMark};
 use crate::model::token::Token;
 use crate::view::View;
 use crate::view::decoded::JobChange;

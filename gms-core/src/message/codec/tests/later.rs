@@ -7,13 +7,13 @@ use super::{head, hex, seed_list};
 use crate::config::{CrashDetection, TimingOverrides};
 use crate::membership::replicas::changeover;
 use crate::message::codec::decode_message;
-use crate::model::candidacy::{Candidacy, Report, Unfit};
-use crate::model::job::{
+use crate::model::roles::candidacy::{Candidacy, Report, Unfit};
+use crate::model::roles::job::{
     Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
-use crate::model::request::{Kind, RoleRequest};
-use crate::model::secret::{StoppedTurn, TurnSecret};
+use crate::model::roles::request::{Kind, RoleRequest};
+use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Memo, Summary};
 use crate::testing::*;

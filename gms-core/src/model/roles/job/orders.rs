@@ -8,7 +8,7 @@
 //! A dropped order also counts as the job's last. Its member confirms it if the job is in the wanted
 //! state anyway, and then it must hold like any other.
 
-use crate::model::crontab::Hold;
+use crate::model::roles::crontab::Hold;
 use crate::model::token::Token;
 
 use super::{Order, Progress, RoleMark};

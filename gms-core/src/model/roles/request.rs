@@ -14,10 +14,10 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::identity::NAME_BYTES_MAX;
 use crate::model::token::Token;
 
 use super::candidacy::Candidacy;
-use super::identity::NAME_BYTES_MAX;
 
 /// The maximum number of roles in a view.
 pub const ROLES_MAX: usize = 4_096;

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::candidacy::{Candidate, Report};
-use super::identity::is_name;
+use crate::model::identity::is_name;
 
 /// Longest text of a schedule, in bytes.
 pub const SCHEDULE_BYTES_MAX: usize = 128;
