@@ -43,7 +43,7 @@ pub use crate::model::roles::label::label;
 pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
 pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
-pub use crate::view::table::{Move, Owner, Role, RoleChange};
+pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
 pub use crontabs::copy::CrontabCopy;
 #[doc(hidden)]
 pub use failover::{Failover, Majority, Outage};

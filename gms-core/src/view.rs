@@ -9,7 +9,6 @@
 //! coordinator, normally proposes it.
 
 mod change;
-pub(crate) mod decoded;
 mod deltas;
 mod established;
 mod index;
@@ -18,11 +17,8 @@ pub(crate) mod lift;
 mod members;
 mod pages;
 pub(crate) mod reach;
-pub(crate) mod requests;
 pub(crate) mod ring_order;
-mod rows;
-pub(crate) mod table;
-mod touched;
+pub(crate) mod roles;
 
 use std::fmt;
 use std::sync::Arc;
@@ -37,8 +33,8 @@ use crate::seeds::{SeedList, SeedName};
 use crate::wire::{WireVersion, WireVersions};
 
 use members::MemberPages;
-use rows::Rows;
-use table::Role;
+use roles::rows::Rows;
+use roles::table::Role;
 
 pub use change::{Change, ChangeError, Crashed, Expelled};
 pub(crate) use index::Index;

@@ -69,8 +69,11 @@ fn the_pure_part_is_pure() {
         &["HashMap", "HashSet", "RandomState", "Rng::new", "getrandom"],
     ];
     // A view decodes records and jobs, and makes one slice of a list, on first use. No caller can tell that from doing it at once.
-    const LAZY: [&str; 3] =
-        ["gms-core/src/view/decoded.rs", "gms-core/src/view/pages.rs", "gms-core/src/view/rows.rs"];
+    const LAZY: [&str; 3] = [
+        "gms-core/src/view/roles/decoded.rs",
+        "gms-core/src/view/pages.rs",
+        "gms-core/src/view/roles/rows.rs",
+    ];
     // `planted.rs` has state only with the feature `planted`, and another rule looks who turns that on.
     let edge = ["planted", "clock", "platform", "runtime", "transport"].map(in_core);
     let impure = outside(inside(product_files(), &STATE_MACHINES), &edge)

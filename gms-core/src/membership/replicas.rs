@@ -40,7 +40,7 @@ use crate::member::Member;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::view::lift::ClusterChange;
-use crate::view::table::RoleChange;
+use crate::view::roles::table::RoleChange;
 use crate::wire::container::ReplicaField;
 
 /// The number of voters that a cluster of replicas keeps by default.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Member, MemberId};
 use crate::seeds::{SeedChange, SeedName};
-use crate::view::table::Move;
+use crate::view::roles::table::Move;
 use crate::view::{Expelled, ViewId};
 
 use super::UnfinishedReason;

@@ -19,7 +19,7 @@ use crate::member::{Member, MemberId};
 use crate::message::DatagramBody;
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::view::table::Role;
+use crate::view::roles::table::Role;
 
 /// The absence reports that this member has sent and received.
 #[derive(Debug, Default)]

@@ -23,8 +23,8 @@ use crate::model::roles::request::{ROLES_MAX, shard_of};
 use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::requests::RequestTable;
-use crate::view::table::{Move, Owner, Role, RoleChange, shard_count};
+use crate::view::roles::requests::RequestTable;
+use crate::view::roles::table::{Move, Owner, Role, RoleChange, shard_count};
 use crate::view::{Change, ViewId};
 
 use super::absence::is_heard;

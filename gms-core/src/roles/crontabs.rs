@@ -27,8 +27,8 @@ use crate::model::roles::crontab::{
 use crate::model::roles::job::{Class, Order, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::decoded::JobChange;
-use crate::view::requests::RequestTable;
+use crate::view::roles::decoded::JobChange;
+use crate::view::roles::requests::RequestTable;
 use crate::view::{Change, Having, View};
 
 use super::keys::key_hash;

@@ -20,7 +20,7 @@ use crate::member::{Member, MemberId};
 use crate::model::identity::is_one_host;
 use crate::model::roles::candidacy::Candidacy;
 use crate::seeds::SeedName;
-use crate::view::requests::RequestTable;
+use crate::view::roles::requests::RequestTable;
 use crate::view::{Having, View};
 
 /// A condition that a majority of the seeds must meet for jobs to run.

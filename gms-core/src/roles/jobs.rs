@@ -24,9 +24,9 @@ use crate::model::roles::job::{Cause, Class, JobUpdate, Progress, RoleMark, Term
 use crate::model::roles::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::decoded::{JobChange, SCHEDULES_MAX};
-use crate::view::requests::RequestTable;
-use crate::view::table::{Move, Owner, RoleChange};
+use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
+use crate::view::roles::requests::RequestTable;
+use crate::view::roles::table::{Move, Owner, RoleChange};
 use crate::view::{Change, View};
 
 use super::crontabs::{self, Edits, Yield};

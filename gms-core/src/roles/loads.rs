@@ -16,8 +16,8 @@ use crate::member::{Member, MemberId};
 use crate::model::roles::request::shard_of;
 use crate::model::small_map::SmallMap;
 use crate::view::ViewId;
-use crate::view::requests::RequestTable;
-use crate::view::table::{Owner, RoleChange};
+use crate::view::roles::requests::RequestTable;
+use crate::view::roles::table::{Owner, RoleChange};
 
 /// Returns how many of its shards of a group, or of its scheduled jobs, an owner hands over at a time.
 ///

@@ -11,7 +11,7 @@ use crate::member::MemberId;
 use crate::model::roles::label::label;
 use crate::model::roles::refusals::MoveRefusal;
 use crate::model::token::Token;
-use crate::view::table::Move;
+use crate::view::roles::table::Move;
 use crate::view::{View, ViewId};
 
 /// Most roles that an error message lists.

@@ -15,7 +15,7 @@ use crate::model::roles::job::{Outcome, Progress, RoleMark, Run};
 use crate::model::roles::request::{RoleRequest, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::table::Role;
+use crate::view::roles::table::Role;
 use crate::view::{Having, View};
 
 /// A one-word summary of a job's condition.

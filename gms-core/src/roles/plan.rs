@@ -12,7 +12,7 @@
 use crate::facts::Facts;
 use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::view::Change;
-use crate::view::table::{Move, RoleChange};
+use crate::view::roles::table::{Move, RoleChange};
 
 use super::assignment::{assign, assign_locks};
 use super::jobs::{job_rows, run_rows};

@@ -20,8 +20,8 @@ use crate::model::roles::request::shard_of;
 use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::view::View;
-use crate::view::requests::RequestTable;
-use crate::view::table::Role;
+use crate::view::roles::requests::RequestTable;
+use crate::view::roles::table::Role;
 
 /// For this many member timeouts, unfit candidates keep their schedule in force on a role without
 /// an owner.

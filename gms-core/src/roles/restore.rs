@@ -27,7 +27,7 @@ use crate::seeds::quorum;
 use crate::snapshot::{Memo, Schedules, Summary};
 use crate::time::Timestamp;
 use crate::view::View;
-use crate::view::decoded::{JobChange, SCHEDULES_MAX};
+use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
 
 /// How many member timeouts to wait for a voter whose snapshot would make a majority.
 const WAIT: u32 = 12;

@@ -16,7 +16,7 @@ use crate::model::roles::job::{Cause, RoleMark};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
-use crate::view::requests::RequestTable;
+use crate::view::roles::requests::RequestTable;
 
 use super::keys::key_hash;
 use super::loads::{Held, count_by_owner, moves_max};

@@ -18,7 +18,7 @@ use crate::member::MemberId;
 use crate::model::proof::NoProof;
 use crate::model::token::Token;
 use crate::view::ring_order;
-use crate::view::table::Owner;
+use crate::view::roles::table::Owner;
 use crate::view::{Change, Crashed, View};
 
 /// Whether an owner that `change` removes has certainly stopped working. `turn` is the token of its

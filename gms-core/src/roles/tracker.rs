@@ -22,7 +22,7 @@ use crate::model::roles::secret::{StoppedTurn, TurnKey};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::view::table::{Owner, Role};
+use crate::view::roles::table::{Owner, Role};
 use crate::view::{Change, Digest, View, ViewId};
 
 use super::absence::{Absences, is_heard};

@@ -28,7 +28,7 @@ use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::view::table::Owner;
+use crate::view::roles::table::Owner;
 use crate::view::{Change, View};
 
 use super::limits::overlaps;

@@ -5,13 +5,15 @@
 //! invariant, such as unique names or one member per seat (one of the cluster's votes). Digests
 //! chain the views, so a change never applies to a different view with the same number.
 
+mod roles;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::members::{Edit, MemberPages};
-use super::requests::RequestTable;
-use super::table::{Owner, RoleChange};
+use super::roles::requests::RequestTable;
+use super::roles::table::{Owner, RoleChange};
 use super::{Digest, View, ViewId, ViewMember};
 use crate::evidence::Evidence;
 use crate::member::{Member, MemberId};

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::members::{Having, MemberPages};
-use super::requests::RequestTable;
+use super::roles::requests::RequestTable;
 use crate::member::{MemberId, ShortId};
 use crate::seeds::SeedList;
 use crate::wire::WireVersions;

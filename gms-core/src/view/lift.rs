@@ -16,7 +16,7 @@ use crate::member::MemberId;
 use crate::model::token::Token;
 use crate::wire::decode::{read_value, value_bytes};
 
-use super::table::{Owner, RoleChange};
+use super::roles::table::{Owner, RoleChange};
 use super::{Change, ChangeError, View};
 
 /// No role's name starts like this.

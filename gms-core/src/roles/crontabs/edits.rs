@@ -17,8 +17,8 @@ use crate::model::roles::crontab::{Generation, Hold, Listing};
 use crate::model::roles::job::{Action, Progress};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::decoded::StoredJob;
-use crate::view::table::Owner;
+use crate::view::roles::decoded::StoredJob;
+use crate::view::roles::table::Owner;
 use crate::view::{Having, View, ViewId};
 
 /// How a job gives way to another version of its line.

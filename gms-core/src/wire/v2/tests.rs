@@ -9,7 +9,7 @@ use crate::model::roles::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Unfit};
 use crate::testing::*;
-use crate::view::decoded::JobChange;
+use crate::view::roles::decoded::JobChange;
 
 /// The view as a joiner gets it.
 fn sent(view: &View) -> View {

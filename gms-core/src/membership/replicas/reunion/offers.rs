@@ -18,7 +18,7 @@ use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::{Memo, Summary};
 use crate::time::Timestamp;
-use crate::view::decoded::{JobChange, SCHEDULES_MAX};
+use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
 use crate::view::{View, ViewId};
 
 use super::FRESH_FOR;

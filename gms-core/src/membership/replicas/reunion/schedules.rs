@@ -10,7 +10,7 @@ use crate::model::roles::crontab::Hold;
 use crate::model::roles::job::{Class, Progress, RoleMark};
 use crate::model::token::Token;
 use crate::view::View;
-use crate::view::decoded::JobChange;
+use crate::view::roles::decoded::JobChange;
 
 /// A part of a job's state that is copied at most once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

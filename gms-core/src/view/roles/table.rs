@@ -12,9 +12,8 @@ use crate::member::{Member, MemberId};
 use crate::model::roles::request::{shard_names, shard_of};
 use crate::model::roles::scope::Scope;
 use crate::model::token::Token;
+use crate::view::{Having, View, ViewId};
 use crate::wire::v2::is_job_row;
-
-use super::{Having, View, ViewId};
 
 /// Who owns a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,9 +5,8 @@
 //! members, or change how they rank, and so yields [`Scope::All`].
 
 use crate::model::roles::scope::{Scope, unmatched};
+use crate::view::{Change, View};
 use crate::wire::v2;
-
-use super::{Change, View};
 
 impl View {
     /// Returns the roles that may differ from the view `old`, which need not be the previous one.

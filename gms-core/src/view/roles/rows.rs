@@ -1,4 +1,4 @@
-//! Stores and updates a view's role table, [in pages](super::pages) that successive views share.
+//! Stores and updates a view's role table, [in pages](crate::view::pages) that successive views share.
 //!
 //! A role is a job, lock or shard with one owner at a time. The table has one row per role, sorted
 //! by name. Each page summarizes its rows, so that queries can skip most pages. A row is dropped
@@ -12,19 +12,19 @@ use std::ops::Bound::{Excluded, Included};
 use std::sync::OnceLock;
 
 use super::decoded::Jobs;
-use super::pages::{Pages, Row};
 use super::table::{Owner, Role, RoleChange};
-use super::{Having, View};
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::model::roles::request::{ROLES_MAX, shard_names, shard_of};
+use crate::view::pages::{Pages, Row};
+use crate::view::{Having, View};
 use crate::wire::v2::{is_job_row, is_terms_row};
 use crate::wire::v3::JOB_ROW_BYTES_MAX;
 
 /// The role table, sorted by name.
-pub(super) type Rows = Pages<Role>;
+pub(in crate::view) type Rows = Pages<Role>;
 
 /// The summary of one page of rows.
-pub(super) struct RolePageSummary {
+pub(in crate::view) struct RolePageSummary {
     /// Sorted, without duplicates.
     owners: Vec<MemberId>,
     /// Whether a role has no owner, but its last owner may still be working on it.
@@ -32,7 +32,7 @@ pub(super) struct RolePageSummary {
     has_handover: bool,
     has_free: bool,
     /// The page's job rows, decoded on first use.
-    pub(super) jobs: OnceLock<Jobs>,
+    pub(in crate::view) jobs: OnceLock<Jobs>,
 }
 
 impl Row for Role {
@@ -61,17 +61,17 @@ impl RolePageSummary {
 }
 
 impl Rows {
-    pub(super) fn named(&self, name: &str) -> Option<&Role> {
+    pub(in crate::view) fn named(&self, name: &str) -> Option<&Role> {
         let position = self.partition_point(|row| row.name.as_str() < name);
         (position < self.len()).then(|| &self[position]).filter(|row| row.name == name)
     }
 
     /// How many rows hold the state of jobs.
-    pub(super) fn job_row_count(&self) -> usize {
+    pub(in crate::view) fn job_row_count(&self) -> usize {
         self.partition_point(|row| is_job_row(&row.name))
     }
 
-    pub(super) fn has_owner(&self, id: &MemberId) -> bool {
+    pub(in crate::view) fn has_owner(&self, id: &MemberId) -> bool {
         self.pages().iter().any(|(_, page)| page.summary.has_owner(id))
     }
 
@@ -79,7 +79,7 @@ impl Rows {
     ///
     /// Only changed rows are checked. The caller must check that no unchanged row still belongs to
     /// a removed member.
-    pub(super) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
+    pub(in crate::view) fn changed(&self, changes: &[RoleChange], view: &View) -> Option<Self> {
         let (mut known, mut new) = (BTreeMap::new(), Vec::new());
         // `to` is the target of a requested handover. A change without an owner sets only that.
         for RoleChange { role: name, owner, to } in changes {
@@ -131,7 +131,7 @@ impl Rows {
     }
 
     /// Validates the table of a received view.
-    pub(super) fn is_plausible(&self, view: &View) -> bool {
+    pub(in crate::view) fn is_plausible(&self, view: &View) -> bool {
         self.iter().is_sorted_by(|one, next| one.name < next.name)
             && self.iter().all(|row| fits(row, view))
             && self.is_within_limits()

@@ -43,16 +43,16 @@ impl Eq for Cached {}
 
 /// A newer version of a record, and how it differs.
 #[derive(Debug)]
-pub(super) struct Successor {
-    pub(super) record: Arc<Member>,
+pub(in crate::view) struct Successor {
+    pub(in crate::view) record: Arc<Member>,
     /// Holds `None` if a delta would not be shorter.
-    pub(super) shortened: OnceLock<Option<Shortened>>,
+    pub(in crate::view) shortened: OnceLock<Option<Shortened>>,
     touched: OnceLock<Scope>,
 }
 
 impl RequestTable {
     /// Returns a copy with `records` added or replaced, and without the members that are `gone`.
-    pub(super) fn with<'a>(
+    pub(in crate::view) fn with<'a>(
         &self,
         gone: impl Iterator<Item = &'a MemberId>,
         records: impl Iterator<Item = &'a Arc<Member>>,
@@ -113,7 +113,7 @@ impl RequestTable {
     }
 
     /// Returns the cache for `record` as the next version, unless another version has taken it.
-    pub(super) fn as_successor(&self, record: &Arc<Member>) -> Option<&Successor> {
+    pub(in crate::view) fn as_successor(&self, record: &Arc<Member>) -> Option<&Successor> {
         let successor = self.0.get(&record.id)?.successor.get_or_init(|| Successor {
             record: Arc::clone(record),
             shortened: OnceLock::new(),
@@ -122,7 +122,7 @@ impl RequestTable {
         Arc::ptr_eq(&successor.record, record).then_some(successor)
     }
 
-    pub(super) fn successor_of(&self, member: &MemberId) -> Option<&Successor> {
+    pub(in crate::view) fn successor_of(&self, member: &MemberId) -> Option<&Successor> {
         self.0.get(member)?.successor.get()
     }
 }

@@ -18,12 +18,12 @@ use crate::model::roles::crontab::{CRONTAB_PREFIX, Hosts};
 use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
 use crate::model::roles::request::ROLES_MAX;
 use crate::model::token::Token;
+use crate::view::pages::Page;
+use crate::view::{Having, View, ViewId};
 use crate::wire::{v2, v3};
 
-use super::pages::Page;
 use super::requests::RequestTable;
 use super::table::{Owner, Role, RoleChange};
-use super::{Having, View, ViewId};
 
 /// Most scheduled roles of one view.
 pub(crate) const SCHEDULES_MAX: usize = 1_024;
@@ -41,7 +41,7 @@ pub(crate) struct StoredJob {
 }
 
 /// The decoded job rows of one page of the role table. They precede the page's other rows.
-pub(super) struct Jobs {
+pub(in crate::view) struct Jobs {
     list: Vec<StoredJob>,
     schedules: usize,
     newest_revision: Option<Token>,

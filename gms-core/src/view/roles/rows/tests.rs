@@ -5,7 +5,7 @@ use crate::model::roles::job::{Class, RoleMark};
 use crate::roles::testing::tenants;
 use crate::testing::*;
 use crate::view::ChangeError;
-use crate::view::decoded::JobChange;
+use crate::view::roles::decoded::JobChange;
 
 /// The rule on a plain list, without pages. All builds must come to the same table.
 fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option<Vec<Role>> {
