@@ -6,7 +6,7 @@
 //! The *seeds* are the voting members. Each entry of the seed list is a *seat*, worth one vote.
 
 mod delta;
-mod requests;
+mod roles;
 pub(crate) mod services;
 pub(crate) mod tags;
 
