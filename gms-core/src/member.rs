@@ -20,13 +20,13 @@ use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
 use crate::wire::container::{self, Lineage, ReplicaField};
-use crate::wire::v3::{self, Extension};
-use crate::wire::{WireVersions, v2};
+use crate::wire::extension::Extension;
+use crate::wire::{WireVersions, extension};
 
 pub use crate::model::identity::{
     ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name,
 };
-pub use crate::wire::v2::EXTENSION_BYTES_MAX;
+pub use crate::wire::extension::EXTENSION_BYTES_MAX;
 pub(crate) use delta::Shortened;
 pub use services::{NamedService, SERVICES_MAX, ServiceFault};
 
@@ -72,7 +72,7 @@ pub enum Access {
 }
 
 impl Extension for Access {
-    const NUMBER: u8 = v3::ACCESS;
+    const NUMBER: u8 = extension::ACCESS;
 }
 
 /// The record of a member: its id, and the attributes that others see.
@@ -214,7 +214,7 @@ impl Member {
     /// Returns the stamp (the version) of the seed list that the member has synced to disk, or
     /// `None` if it has no state directory.
     pub(crate) fn stored_stamp(&self) -> Option<Token> {
-        v2::read_stored_stamp(&self.extensions)
+        extension::read_stored_stamp(&self.extensions)
     }
 
     /// Whether the member has a state directory.
@@ -223,15 +223,15 @@ impl Member {
     }
 
     pub(crate) fn set_stored_stamp(&mut self, stamp: Token) {
-        v2::write_stored_stamp(&mut self.extensions, stamp);
+        extension::write_stored_stamp(&mut self.extensions, stamp);
     }
 
     pub(crate) fn extension<T: Extension>(&self) -> Option<T> {
-        v3::read_extension(&self.extensions)
+        extension::read_extension(&self.extensions)
     }
 
     pub(crate) fn set_extension<T: Extension>(&mut self, value: Option<&T>) {
-        v3::write_extension(&mut self.extensions, value);
+        extension::write_extension(&mut self.extensions, value);
     }
 
     /// Returns the member's clock error in milliseconds, if it has found its wall clock wrong.
@@ -240,12 +240,12 @@ impl Member {
     /// Only members that ask for a scheduled role, and the seeds of their cluster, compare their
     /// clocks.
     pub fn clock_error_ms(&self) -> Option<i64> {
-        let v3::ClockError { is_behind, ms } = self.extension()?;
+        let extension::ClockError { is_behind, ms } = self.extension()?;
         i64::try_from(ms).ok().map(|ms| if is_behind { -ms } else { ms })
     }
 
     pub(crate) fn set_clock_error_ms(&mut self, error_ms: Option<i64>) {
-        let error = error_ms.map(|ms| v3::ClockError { is_behind: ms < 0, ms: ms.unsigned_abs() });
+        let error = error_ms.map(|ms| extension::ClockError { is_behind: ms < 0, ms: ms.unsigned_abs() });
         self.set_extension(error.as_ref());
     }
 
@@ -278,7 +278,7 @@ impl Member {
         if !self.has_valid_role_requests() {
             return Some(RecordFault::Roles);
         }
-        let is_long = |(number, bytes): &(u8, Vec<u8>)| bytes.len() > v2::extension_bytes_max(*number);
+        let is_long = |(number, bytes): &(u8, Vec<u8>)| bytes.len() > extension::extension_bytes_max(*number);
         if self.build.len() > BUILD_BYTES_MAX
             || self.wire.is_empty()
             || self.extensions.len() > EXTENSIONS_MAX

@@ -9,6 +9,8 @@
 
 pub(crate) mod container;
 pub(crate) mod decode;
+pub(crate) mod extension;
+mod fields;
 pub(crate) mod v2;
 pub(crate) mod v3;
 pub(crate) mod v4;

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use crate::wire::decode::{read_large_value, value_bytes};
-use crate::wire::v2;
+use crate::wire::extension;
 use crate::wire::v4::{self, Delta, Patch};
 
 use super::Member;
@@ -81,6 +81,6 @@ impl Member {
     }
 
     fn bytes_of(&self, extension: u8) -> &[u8] {
-        v2::find(&self.extensions, extension).unwrap_or_default()
+        extension::find(&self.extensions, extension).unwrap_or_default()
     }
 }

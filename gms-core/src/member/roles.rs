@@ -17,8 +17,8 @@ use crate::model::roles::request::{
 use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
+use crate::wire::extension::{self, Extension as _};
 use crate::wire::v2::{self, RawRequests};
-use crate::wire::v3::{self, Extension as _};
 
 use super::Member;
 
@@ -176,8 +176,9 @@ impl Member {
     /// Returns the roles that this version of the record may affect, if it replaces `old`.
     pub(crate) fn touched_since(&self, old: &Self) -> Scope {
         // The key and the synced view change with locks and runs, and rank no candidate.
-        let affects_all =
-            |extension: &&(u8, Vec<u8>)| ![v2::REQUESTS, TurnKey::NUMBER, v3::STORAGE].contains(&extension.0);
+        let affects_all = |extension: &&(u8, Vec<u8>)| {
+            ![extension::REQUESTS, TurnKey::NUMBER, extension::STORAGE].contains(&extension.0)
+        };
         let has_same_standing = (&self.seat, self.drains, self.wire) == (&old.seat, old.drains, old.wire)
             && self.extensions.iter().filter(affects_all).eq(old.extensions.iter().filter(affects_all));
         if !has_same_standing {

@@ -22,7 +22,7 @@ use crate::model::roles::job::Terms;
 use crate::model::token::Token;
 use crate::seeds::quorum;
 use crate::view::{Change, View};
-use crate::wire::v3::{self, Extension};
+use crate::wire::extension::{self, Extension};
 
 /// What a member publishes in the view about its state directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub(crate) struct Storage {
 }
 
 impl Extension for Storage {
-    const NUMBER: u8 = v3::STORAGE;
+    const NUMBER: u8 = extension::STORAGE;
 }
 
 impl Storage {

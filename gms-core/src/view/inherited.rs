@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::config::TimingOverrides;
 use crate::member::Member;
 use crate::model::token::Token;
-use crate::wire::WireVersion;
-use crate::wire::v3::{self, Extension};
+use crate::wire::extension::Extension;
+use crate::wire::{WireVersion, extension};
 
 /// The summary of the snapshot with which a member started.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub(crate) struct Summary {
 }
 
 impl Extension for Summary {
-    const NUMBER: u8 = v3::SNAPSHOT_SUMMARY;
+    const NUMBER: u8 = extension::SNAPSHOT_SUMMARY;
 }
 
 /// A summary, followed by the token of the view that its schedules are from.

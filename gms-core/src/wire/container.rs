@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use crate::model::identity::ClusterId;
 use crate::model::token::Token;
 
-use super::v2::find;
-use super::v3::{fields, value_of, write_field};
+use super::extension::find;
+use super::fields::{fields, value_of, write_field};
 
 const CONTAINER: u8 = 8;
 const CAPABILITIES: u8 = 1;

@@ -24,19 +24,10 @@ use crate::model::roles::request::{Kind, RoleRequest};
 use crate::model::token::Token;
 
 use super::decode::{read_value, value_bytes};
+use super::extension::{Numbered, REQUESTS, find};
 use super::v3;
 
 pub(crate) use touched::RawRequests;
-
-/// Longest extension, in bytes. Only the role requests may be longer.
-pub const EXTENSION_BYTES_MAX: usize = 64;
-/// Room for an address and an update for every role of a view, and two candidates for every wish.
-const REQUESTS_BYTES_MAX: usize = 2 << 20;
-
-/// The extension with the role requests. Readers skip flags and attributes that they don't know.
-pub(crate) const REQUESTS: u8 = 1;
-/// The extension with the stamp (version) of the seed list that the member has stored.
-const STORED_STAMP: u8 = 2;
 
 const FLAG_CLIENT: u8 = 1;
 const FLAG_LOCK: u8 = 2;
@@ -51,62 +42,40 @@ const ATTRIBUTE_UPDATE: u8 = 4;
 /// The wish index of an attribute that belongs to no wish.
 const NO_WISH: usize = 0xFFFF;
 
-type Extension = (u8, Vec<u8>);
-
-pub(crate) fn find(extensions: &[Extension], wanted: u8) -> Option<&[u8]> {
-    extensions.iter().find(|(number, _)| *number == wanted).map(|(_, bytes)| &bytes[..])
-}
-
-/// Returns the size limit of an extension.
-pub(crate) const fn extension_bytes_max(number: u8) -> usize {
-    if number == REQUESTS { REQUESTS_BYTES_MAX } else { EXTENSION_BYTES_MAX }
-}
-
-pub(crate) fn read_stored_stamp(extensions: &[Extension]) -> Option<Token> {
-    Some(Token(u64::from_be_bytes(*find(extensions, STORED_STAMP)?.first_chunk()?)))
-}
-
-pub(crate) fn write_stored_stamp(extensions: &mut Vec<Extension>, stamp: Token) {
-    extensions.retain(|(number, _)| *number != STORED_STAMP);
-    // Insert at the front, because `write_requests` appends. A changed order would look like a
-    // changed record.
-    extensions.insert(0, (STORED_STAMP, stamp.0.to_be_bytes().to_vec()));
-}
-
 /// Returns the flags that a record has stored, and those of any wish beyond them.
-fn stored_flags(extensions: &[Extension]) -> (&[u8], u8) {
+fn stored_flags(extensions: &[Numbered]) -> (&[u8], u8) {
     // If the flags are cut short, assume a client. That is the safe side: the cluster then expects
     // that the work may outlive the member.
     find(extensions, REQUESTS).map_or((&[][..], 0), |bytes| (bytes, FLAG_CLIENT))
 }
 
 /// Returns the flags of each wish. The caller knows where they end.
-fn flags(extensions: &[Extension]) -> impl Iterator<Item = u8> {
+fn flags(extensions: &[Numbered]) -> impl Iterator<Item = u8> {
     let (stored, missing) = stored_flags(extensions);
     stored.iter().copied().chain(std::iter::repeat(missing))
 }
 
 /// Reads whether the wish at this index comes from an external client, and whether it is for a
 /// lock.
-pub(crate) fn read_kind(extensions: &[Extension], index: usize) -> Kind {
+pub(crate) fn read_kind(extensions: &[Numbered], index: usize) -> Kind {
     let (stored, missing) = stored_flags(extensions);
     let flags = stored.get(index).copied().unwrap_or(missing);
     Kind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
 }
 
-pub(crate) fn read_is_scheduled(extensions: &[Extension], index: usize) -> bool {
+pub(crate) fn read_is_scheduled(extensions: &[Numbered], index: usize) -> bool {
     find(extensions, REQUESTS)
         .and_then(|bytes| bytes.get(index))
         .is_some_and(|flags| flags & FLAG_SCHEDULED != 0)
 }
 
-pub(crate) fn has_any_requests(extensions: &[Extension]) -> bool {
+pub(crate) fn has_any_requests(extensions: &[Numbered]) -> bool {
     find(extensions, REQUESTS).is_some()
 }
 
 /// Decodes the details of each wish that has any, in a record that has this many `wishes`.
 //= docs/protocol.md#wr-10
-pub(crate) fn read_details(extensions: &[Extension], wishes: usize) -> BTreeMap<usize, RoleRequest> {
+pub(crate) fn read_details(extensions: &[Numbered], wishes: usize) -> BTreeMap<usize, RoleRequest> {
     let mut details = BTreeMap::<usize, RoleRequest>::new();
     for (index, flags) in flags(extensions).take(wishes).enumerate() {
         if flags & FLAG_DESCRIBED != 0 {
@@ -125,20 +94,20 @@ pub(crate) fn read_details(extensions: &[Extension], wishes: usize) -> BTreeMap<
 }
 
 /// Decodes the job updates, by role.
-pub(crate) fn read_updates(extensions: &[Extension], wishes: usize) -> BTreeMap<String, JobUpdate> {
+pub(crate) fn read_updates(extensions: &[Numbered], wishes: usize) -> BTreeMap<String, JobUpdate> {
     let updates = attributes(extensions, wishes).filter(|(_, number, _)| *number == ATTRIBUTE_UPDATE);
     updates.filter_map(|(.., value)| read_update(value)).collect()
 }
 
 /// Whether [`read_details`] returns the same for two records that both have this many `wishes`.
-pub(crate) fn has_same_details(one: &[Extension], other: &[Extension], wishes: usize) -> bool {
+pub(crate) fn has_same_details(one: &[Numbered], other: &[Numbered], wishes: usize) -> bool {
     let is_detail = |attribute: &(usize, u8, &[u8])| attribute.1 != ATTRIBUTE_UPDATE;
     flags(one).take(wishes).eq(flags(other).take(wishes))
         && attributes(one, wishes).filter(is_detail).eq(attributes(other, wishes).filter(is_detail))
 }
 
 /// Returns the wish index, tag and value of each attribute.
-fn attributes(extensions: &[Extension], wishes: usize) -> impl Iterator<Item = (usize, u8, &[u8])> {
+fn attributes(extensions: &[Numbered], wishes: usize) -> impl Iterator<Item = (usize, u8, &[u8])> {
     let mut unread = find(extensions, REQUESTS).and_then(|bytes| bytes.get(wishes..)).unwrap_or_default();
     std::iter::from_fn(move || next_attribute(&mut unread))
 }
@@ -247,7 +216,7 @@ pub(crate) fn join_requests<'a>(
 }
 
 /// Returns `extensions` with other `requests`, which come last.
-pub(crate) fn with_request_bytes(extensions: &[Extension], requests: Option<Vec<u8>>) -> Vec<Extension> {
+pub(crate) fn with_request_bytes(extensions: &[Numbered], requests: Option<Vec<u8>>) -> Vec<Numbered> {
     let others = extensions.iter().filter(|(number, _)| *number != REQUESTS).cloned();
     others.chain(requests.map(|bytes| (REQUESTS, bytes))).collect()
 }

@@ -1,4 +1,4 @@
-//! Encodes what wire version 3 adds to job state and to members' records.
+//! Encodes what wire version 3 adds to job state and to candidates.
 //!
 //! A job's replicated state ([`RoleMark`]) travels in the membership view, and builds of different
 //! ages must all read it. So a value starts with its version 2 encoding, whose readers ignore
@@ -9,8 +9,6 @@
 //! unchanged, so a new field needs no new version. But that field must stay correct when the older
 //! build changes the data around it.
 //!
-//! A *record* is a member's entry in the view. It grows by numbered [`Extension`]s.
-//!
 //! In names, a *mark* is a job's state, and its *progress* tracks the scheduled runs. An *entry* is
 //! the owner's update to it, an *order* is an operator's command, and a *notice* is a queued
 //! failure notification.
@@ -18,17 +16,14 @@
 mod ends;
 mod layout;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
 use crate::model::roles::candidacy::{Candidacy, Findings, Report};
 use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
 use crate::model::roles::job::{
     Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
 };
-use crate::model::roles::secret::TurnKey;
 
 use super::decode::{read_large_value, read_value, value_bytes};
+use super::fields::{fields, value_of, write_field};
 
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
@@ -77,46 +72,6 @@ const UPDATE_FORGETS_STANDBYS: u8 = 10;
 const UPDATE_ORDER_GIVEN_IN: u8 = 11;
 const UPDATE_FORGET_GIVEN_IN: u8 = 12;
 
-/// A value that a record carries as a numbered extension of at most 64 bytes.
-pub(crate) trait Extension: Serialize + DeserializeOwned {
-    const NUMBER: u8;
-}
-
-/// The extension that summarizes a member's stored snapshot of the schedules.
-pub(crate) const SNAPSHOT_SUMMARY: u8 = 3;
-/// The extension that reports what a member has synced to disk.
-pub(crate) const STORAGE: u8 = 4;
-/// The extension that reports who may send commands to a member.
-pub(crate) const ACCESS: u8 = 6;
-
-/// The offset of a member's wall clock, as sign and magnitude because the decoder does not support
-/// `i64`.
-#[derive(Serialize, serde::Deserialize)]
-pub(crate) struct ClockError {
-    pub(crate) is_behind: bool,
-    pub(crate) ms: u64,
-}
-
-impl Extension for ClockError {
-    const NUMBER: u8 = 5;
-}
-
-impl Extension for TurnKey {
-    const NUMBER: u8 = 7;
-}
-
-pub(crate) fn read_extension<T: Extension>(extensions: &[(u8, Vec<u8>)]) -> Option<T> {
-    let (_, bytes) = extensions.iter().find(|(number, _)| *number == T::NUMBER)?;
-    Some(read_value(bytes)?.0)
-}
-
-pub(crate) fn write_extension<T: Extension>(extensions: &mut Vec<(u8, Vec<u8>)>, value: Option<&T>) {
-    let index = extensions.iter().position(|(number, _)| *number == T::NUMBER);
-    // Insert at the front, so that the role requests stay last. A changed order would look like a
-    // changed record.
-    extensions.splice(index.map_or(0..0, |at| at..at + 1), value.map(|it| (T::NUMBER, value_bytes(it))));
-}
-
 /// The fields of a [`Run`] that version 2 does not encode.
 type Details = (bool, u32, u32, u64, u64);
 
@@ -137,26 +92,6 @@ fn split_notice(notice: Notice) -> (PlainNotice, Option<(u32, u64)>) {
 
 const fn with_details(run: Run, (is_manual, failures, stops, started_ms, ended_ms): Details) -> Run {
     Run { is_manual, failures, stops, started_ms, ended_ms, ..run }
-}
-
-pub(super) fn write_field(bytes: &mut Vec<u8>, tag: u8, value: Option<impl Serialize>) {
-    let Some(value) = value.map(|value| value_bytes(&value)) else { return };
-    bytes.extend([tag, u8::try_from(value.len()).expect("no field is that long")]);
-    bytes.extend(value);
-}
-
-/// Iterates over the fields. Yields each tag with the whole field, including tag and length.
-pub(super) fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    std::iter::from_fn(move || {
-        let [tag, length] = *bytes.first_chunk()?;
-        let (field, rest) = bytes.split_at_checked(2 + usize::from(length))?;
-        bytes = rest;
-        Some((tag, field))
-    })
-}
-
-pub(super) fn value_of<T: DeserializeOwned>(field: &[u8]) -> Option<T> {
-    Some(read_value(&field[2..])?.0)
 }
 
 /// Appends the fields of a schedule's progress, and returns the rest of it.

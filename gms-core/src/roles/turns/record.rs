@@ -25,6 +25,7 @@ use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::limits::next_wishes_max;
 use crate::time::Timestamp;
+use crate::wire::extension;
 use crate::wire::v2::{self, EncodedDetails};
 
 use super::{RequestOptions, TurnFacts, Turns, Wanted};
@@ -92,7 +93,7 @@ impl Turns {
         self.draft.is_sent = is_complete;
         let is_sent = wishes.len() == sent.roles.len()
             && sent.is_damped() == is_damped
-            && v2::find(&sent.extensions, v2::REQUESTS) == bytes.as_deref()
+            && extension::find(&sent.extensions, extension::REQUESTS) == bytes.as_deref()
             && wishes.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
             && sent.extension::<TurnKey>() == key;
         if is_sent {

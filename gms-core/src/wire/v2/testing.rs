@@ -21,7 +21,7 @@ pub(crate) fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u
     join_requests(&Vec::from_iter(&details), updates.iter())
 }
 
-pub(crate) fn write_requests(extensions: &mut Vec<Extension>, kinds: &[Kind], requests: &Requests) {
+pub(crate) fn write_requests(extensions: &mut Vec<Numbered>, kinds: &[Kind], requests: &Requests) {
     *extensions = with_request_bytes(extensions, request_bytes(kinds, requests));
 }
 

@@ -10,6 +10,7 @@ use crate::roles::testing::Fixture;
 use crate::roles::{Action, Cause, Outcome, Unfit};
 use crate::testing::*;
 use crate::view::roles::decoded::JobChange;
+use crate::wire::extension::STORED_STAMP;
 
 /// The view as a joiner gets it.
 fn sent(view: &View) -> View {

@@ -10,7 +10,7 @@ use crate::model::roles::request::RoleWish;
 use crate::model::roles::scope::{Scope, unmatched};
 use crate::model::token::Token;
 
-use super::{ATTRIBUTE_UPDATE, Extension, FLAG_LOCK, attributes, flags};
+use super::{ATTRIBUTE_UPDATE, FLAG_LOCK, Numbered, attributes, flags};
 
 /// A record's requests, sorted into what may differ by name and what must be equal.
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub(crate) struct RawRequests<'a> {
 }
 
 impl<'a> RawRequests<'a> {
-    pub(crate) fn new(wishes: &'a [RoleWish], extensions: &'a [Extension]) -> Self {
+    pub(crate) fn new(wishes: &'a [RoleWish], extensions: &'a [Numbered]) -> Self {
         let mut raw = Self::default();
         raw.jobs.reserve(wishes.len());
         raw.job_attributes.reserve(wishes.len());

@@ -8,8 +8,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{value_of, write_field};
 use crate::model::roles::job::{Action, Entry, Outcome, Progress, Run};
+use crate::wire::fields::{value_of, write_field};
 
 pub(super) const STOP: u8 = 40;
 const OUTCOMES: u8 = 41;

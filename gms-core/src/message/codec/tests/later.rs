@@ -20,9 +20,9 @@ use crate::testing::*;
 use crate::view::lift::ClusterChange;
 use crate::wire::container::{LastLease, Lineage, ReplicaField, write_replica};
 use crate::wire::decode::value_bytes;
-use crate::wire::v2;
+use crate::wire::extension::{ClockError, write_extension};
 use crate::wire::v2::testing::Requests;
-use crate::wire::v3::{ClockError, write_extension};
+use crate::wire::{extension, v2};
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));
@@ -157,7 +157,7 @@ fn extensions() -> Vec<Example> {
         Summary { token: Token(8), timing: message_of_seed(1), wire: WireVersion(3), has_schedules: true };
     let mut all = Vec::new();
     v2::testing::write_requests(&mut all, &kinds, &requests);
-    v2::write_stored_stamp(&mut all, Token(9));
+    extension::write_stored_stamp(&mut all, Token(9));
     write_extension(&mut all, Some(&summary));
     write_extension(&mut all, Some(&Storage { wants_durable: true, synced: Token(10) }));
     write_extension(&mut all, Some(&ClockError { is_behind: true, ms: 11 }));
