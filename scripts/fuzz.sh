@@ -26,7 +26,7 @@ features=()
 
 # Needs llvm-profdata and llvm-cov of the version that `rustc -vV` names. $LLVM_BIN is their folder, if the PATH has others.
 if [ "$what" = coverage ]; then
-    parsers=(gms-core/src/{message/codec.rs,message/codec/header.rs,wire/decode.rs,wire/v2.rs}
+    parsers=(gms-core/src/{message/codec.rs,message/codec/header.rs,wire/decode.rs,wire/extension.rs,wire/roles/v2.rs}
         crates/gms-net/src/{frames,strangers,watch}.rs gms-udp/src/{connection.rs,connection/watch.rs,crypto/datagrams.rs,crypto/stream.rs})
     folder=$folder/coverage llvm=${LLVM_BIN:+$LLVM_BIN/} programs=()
     # Build scripts are not instrumented, because --target is given.

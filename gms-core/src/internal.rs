@@ -55,7 +55,7 @@ pub use crate::runtime::state_dir::check_permissions as check_state_dir;
 pub use crate::seeds::founders::Founders;
 pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
-pub use crate::wire::words::{Mistake, RUNS_AS};
+pub use crate::wire::roles::words::{Mistake, RUNS_AS};
 
 use crate::roles::{RoleChange, RoleMark};
 use crate::seeds::{SeedList, SeedName};

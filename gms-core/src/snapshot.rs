@@ -24,9 +24,10 @@ use crate::model::roles::job::{Entry, JobUpdate};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName, SeedsTag};
 use crate::view::{Having, View};
+use crate::wire::WireVersion;
 use crate::wire::container::LastLease;
 use crate::wire::decode::{read_large_value, value_bytes};
-use crate::wire::{WireVersion, v2};
+use crate::wire::roles::v2;
 
 pub(crate) use crate::view::inherited::Summary;
 

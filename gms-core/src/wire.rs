@@ -5,16 +5,14 @@
 //! The cluster uses the newest version that all members support. Processes that share no view yet,
 //! such as a joiner and its contact, use [`WireVersion::COMMON`].
 //!
-//! Members speak version 4. It consists of layers, and the modules `v2` to `v4` each encode one.
+//! Members speak version 4. It consists of layers: `roles` has versions 2 and 3, and `v4` the last.
 
 pub(crate) mod container;
 pub(crate) mod decode;
 pub(crate) mod extension;
 mod fields;
-pub(crate) mod v2;
-pub(crate) mod v3;
+pub(crate) mod roles;
 pub(crate) mod v4;
-pub(crate) mod words;
 
 use std::fmt;
 

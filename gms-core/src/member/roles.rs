@@ -18,7 +18,7 @@ use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::wire::extension::{self, Extension as _};
-use crate::wire::v2::{self, RawRequests};
+use crate::wire::roles::v2::{self, RawRequests};
 
 use super::Member;
 

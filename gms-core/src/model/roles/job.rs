@@ -8,7 +8,7 @@
 //! A *turn* is one term of ownership, identified by its fencing token. A *slot* is the scheduled
 //! time of one run. All times are milliseconds since 1970, in UTC.
 //!
-//! `wire/v3.rs` encodes all of this for other members. The public types also have a serde form for
+//! `wire/roles/v3.rs` encodes all of this for other members. The public types also have a serde form for
 //! programs. It stays as it was released, so later fields are marked `serde(skip)`.
 
 mod merge;

@@ -6,7 +6,7 @@ use crate::model::roles::request::{Kind, RoleRequest};
 use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;
-use crate::wire::v2::testing::Requests;
+use crate::wire::roles::v2::testing::Requests;
 
 /// The removal timeout, in milliseconds.
 const R: u64 = 1_250;

@@ -10,7 +10,7 @@ use crate::roles::testing::Fixture;
 use crate::roles::{CrontabCopy, JobState, RoleWish, job_rows};
 use crate::testing::id;
 use crate::time::{Timestamp, WallClock};
-use crate::wire::v2::testing::Requests;
+use crate::wire::roles::v2::testing::Requests;
 
 const ROLE: &str = "crontab:all";
 

@@ -3,7 +3,7 @@ use crate::model::roles::request::Kind;
 use crate::roles::testing::Fixture;
 use crate::roles::waiting_roles;
 use crate::testing::*;
-use crate::wire::v2::testing::Requests;
+use crate::wire::roles::v2::testing::Requests;
 
 const LOCK: Kind = Kind { is_client: false, is_lock: true };
 

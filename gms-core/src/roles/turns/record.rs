@@ -26,7 +26,7 @@ use crate::model::token::Token;
 use crate::roles::limits::next_wishes_max;
 use crate::time::Timestamp;
 use crate::wire::extension;
-use crate::wire::v2::{self, EncodedDetails};
+use crate::wire::roles::v2::{self, EncodedDetails};
 
 use super::{RequestOptions, TurnFacts, Turns, Wanted};
 

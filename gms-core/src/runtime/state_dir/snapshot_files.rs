@@ -19,7 +19,7 @@ use gms_text::durable;
 use crate::platform;
 use crate::snapshot::Memo;
 use crate::view::roles::decoded::SCHEDULES_MAX;
-use crate::wire::v3::JOB_ROW_BYTES_MAX;
+use crate::wire::roles::v3::JOB_ROW_BYTES_MAX;
 
 pub(super) const NAMES: [&str; 2] = ["memo.a", "memo.b"];
 /// Starts each file. The format, a serial number, the snapshot's length, a checksum and the

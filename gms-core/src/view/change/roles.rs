@@ -6,7 +6,7 @@
 
 use crate::model::roles::scope::{Scope, unmatched};
 use crate::view::{Change, View};
-use crate::wire::v2;
+use crate::wire::roles::v2;
 
 impl View {
     /// Returns the roles that may differ from the view `old`, which need not be the previous one.

@@ -20,7 +20,7 @@ use crate::model::roles::request::ROLES_MAX;
 use crate::model::token::Token;
 use crate::view::pages::Page;
 use crate::view::{Having, View, ViewId};
-use crate::wire::{v2, v3};
+use crate::wire::roles::{v2, v3};
 
 use super::requests::RequestTable;
 use super::table::{Owner, Role, RoleChange};

@@ -17,8 +17,8 @@ use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::model::roles::request::{ROLES_MAX, shard_names, shard_of};
 use crate::view::pages::{Pages, Row};
 use crate::view::{Having, View};
-use crate::wire::v2::{is_job_row, is_terms_row};
-use crate::wire::v3::JOB_ROW_BYTES_MAX;
+use crate::wire::roles::v2::{is_job_row, is_terms_row};
+use crate::wire::roles::v3::JOB_ROW_BYTES_MAX;
 
 /// The role table, sorted by name.
 pub(in crate::view) type Rows = Pages<Role>;

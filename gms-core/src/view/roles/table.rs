@@ -13,7 +13,7 @@ use crate::model::roles::request::{shard_names, shard_of};
 use crate::model::roles::scope::Scope;
 use crate::model::token::Token;
 use crate::view::{Having, View, ViewId};
-use crate::wire::v2::is_job_row;
+use crate::wire::roles::v2::is_job_row;
 
 /// Who owns a role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

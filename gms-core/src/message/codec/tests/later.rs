@@ -20,9 +20,9 @@ use crate::testing::*;
 use crate::view::lift::ClusterChange;
 use crate::wire::container::{LastLease, Lineage, ReplicaField, write_replica};
 use crate::wire::decode::value_bytes;
-use crate::wire::extension::{ClockError, write_extension};
-use crate::wire::v2::testing::Requests;
-use crate::wire::{extension, v2};
+use crate::wire::extension::{self, ClockError, write_extension};
+use crate::wire::roles::v2;
+use crate::wire::roles::v2::testing::Requests;
 
 pub(super) fn lines() -> String {
     let notes = notes().map(|(name, bytes)| format!("note {name} {}\n", hex(&bytes)));

@@ -5,8 +5,7 @@
 //! So the words must stay, and this build turns them into types when they arrive.
 
 use crate::model::roles::candidacy::{DETAIL_BYTES_MAX, Findings, Report, Trouble};
-
-use super::decode::{read_value, value_bytes};
+use crate::wire::decode::{read_value, value_bytes};
 
 /// How the detail of a job begins if its line names no user. The user's name follows.
 pub const RUNS_AS: &str = "runs as ";

@@ -22,9 +22,9 @@ use crate::model::roles::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::roles::options::{is_address, is_schedule};
 use crate::model::roles::request::{Kind, RoleRequest};
 use crate::model::token::Token;
+use crate::wire::decode::{read_value, value_bytes};
+use crate::wire::extension::{Numbered, REQUESTS, find};
 
-use super::decode::{read_value, value_bytes};
-use super::extension::{Numbered, REQUESTS, find};
 use super::v3;
 
 pub(crate) use touched::RawRequests;

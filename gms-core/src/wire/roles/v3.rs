@@ -21,9 +21,8 @@ use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS
 use crate::model::roles::job::{
     Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
 };
-
-use super::decode::{read_large_value, read_value, value_bytes};
-use super::fields::{fields, value_of, write_field};
+use crate::wire::decode::{read_large_value, read_value, value_bytes};
+use crate::wire::fields::{fields, value_of, write_field};
 
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
@@ -146,7 +145,7 @@ fn split_progress(bytes: &mut Vec<u8>, progress: Progress) -> layout::Progress {
 
 /// Encodes a job's state with its fields, including the unknown ones that it was read with.
 //= docs/protocol.md#wr-20
-pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
+pub(in crate::wire) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
     let RoleMark {
         since_ms,
         last_owner,
@@ -193,7 +192,7 @@ pub(super) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
 }
 
 /// Decodes a job's state. A snapshot from a cluster at wire version 2 has no fields.
-pub(super) fn read_mark(bytes: &[u8]) -> Option<RoleMark> {
+pub(in crate::wire) fn read_mark(bytes: &[u8]) -> Option<RoleMark> {
     let (mark, rest) = read_value::<layout::Mark>(bytes)?;
     let mut mark = mark.into_model();
     read_mark_fields(&mut mark, rest);
@@ -241,7 +240,7 @@ fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> 
     Some(())
 }
 
-pub(super) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
+pub(in crate::wire) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
     let Candidacy { label, priority, preempts, schedule, report } = candidate.clone();
     let findings = Findings::write(&report);
     let Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, findings: _ } = report;
@@ -255,7 +254,7 @@ pub(super) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
+pub(in crate::wire) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
     let (candidate, rest) = read_value::<layout::Candidate>(bytes)?;
     let mut candidate = candidate.into_model();
     let field = |wanted| fields(rest).find(|(tag, _)| *tag == wanted).map(|(_, field)| field);
@@ -302,7 +301,7 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
     Some(())
 }
 
-pub(super) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
+pub(in crate::wire) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
     let JobUpdate {
         entry,
         ended,
@@ -326,7 +325,7 @@ pub(super) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
+pub(in crate::wire) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
     let (update, rest) = read_value::<layout::Update>(bytes)?;
     let mut update = update.into_model();
     for (tag, field) in fields(rest) {
