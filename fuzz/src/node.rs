@@ -15,7 +15,6 @@ mod stage;
 use std::time::Duration;
 
 use gms_core::Token;
-use gms_core::clients::{ClaimId, ClaimRequest};
 use gms_core::engine::{Input, Target, Update};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::WatchReport;
@@ -24,6 +23,7 @@ use gms_core::protocol::input::{
 };
 use gms_core::protocol::message::CheckRequest;
 use gms_core::protocol::output::{FrameToken, ProbeId, WatchId};
+use gms_core::roles::{ClaimId, ClaimRequest};
 use gms_core::seeds::{SeedChange, SeedName};
 use gms_core::view::ViewId;
 

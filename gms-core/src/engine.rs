@@ -16,12 +16,12 @@
 //! one that ships. It is meant for those crates, so the documentation hides it. Its released items
 //! must still stay compatible: only those in `internal` may change.
 
-mod job_commands;
 pub(crate) mod rejoin;
 mod replica;
 mod requests;
 #[cfg(feature = "runtime")]
 mod restart;
+pub mod roles;
 pub(crate) mod seat_guard;
 pub(crate) mod shutdown;
 mod snapshot_store;
@@ -33,7 +33,6 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::clients::Clients;
 use crate::config::{Config, ConfigError, MEMBERS_MAX, Timing};
 use crate::engine::rejoin::{RejoinBackoff, Removal};
 use crate::event::{Event, State, StopReason};
@@ -60,11 +59,10 @@ use crate::wire::container::{self, Lineage};
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
 pub use crate::snapshot::Memo;
-use job_commands::JobCommands;
-pub use job_commands::OrderId;
-pub use requests::{ClaimCall, ClaimRelease};
 #[cfg(feature = "runtime")]
 pub(crate) use restart::Stored;
+use roles::Clients;
+use roles::job_commands::JobCommands;
 use snapshot_store::SnapshotStore;
 
 /// How long after the leave timeout the engine stops a member whose node has not stopped by itself.

@@ -77,7 +77,6 @@
 #[macro_use]
 pub mod planted;
 
-pub mod clients;
 #[cfg(feature = "runtime")]
 pub mod clock;
 pub mod config;
@@ -122,12 +121,11 @@ pub(crate) mod testing;
 struct Driving;
 
 #[doc(inline)]
-pub use clients::ClaimError;
-#[doc(inline)]
 pub use event::Event;
 #[doc(inline)]
 pub use member::{Member, MemberId, NamedService};
 pub use membership::replicas::Reunite;
+pub use model::roles::refusals::ClaimError;
 pub use model::token::Token;
 #[doc(inline)]
 pub use roles::RoleOptions;

@@ -35,6 +35,7 @@ pub use crate::facts::seat_clocks::owners_time;
 #[doc(hidden)]
 pub use crate::model::roles::candidacy::Trouble;
 pub use crate::model::roles::candidacy::{Candidacy, Findings, Report, Unfit};
+pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
 pub use crate::model::roles::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use crate::model::roles::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
@@ -43,6 +44,7 @@ pub use crate::model::roles::label::label;
 pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
 pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
+pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
 pub use crontabs::copy::CrontabCopy;
 #[doc(hidden)]

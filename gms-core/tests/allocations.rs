@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use allocation_counter::{AllocationInfo, measure};
-use gms_core::clients::{ClaimId, ClaimRequest};
 use gms_core::config::Config;
-use gms_core::engine::{self, ClaimCall, ClaimRelease, Engine, Setup, Update};
+use gms_core::engine::roles::{ClaimCall, ClaimRelease};
+use gms_core::engine::{self, Engine, Setup, Update};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::input::{Input, ReplyHandle};
 use gms_core::protocol::message::{
     Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Head, Installation,
 };
 use gms_core::protocol::{Node, Output, Past};
-use gms_core::roles::Order;
+use gms_core::roles::{ClaimId, ClaimRequest, Order};
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::view::{Founding, View};
 use gms_core::{RoleOptions, Timestamp};

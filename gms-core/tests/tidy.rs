@@ -151,7 +151,7 @@ fn transports_and_the_driver_hold_no_rule_of_the_protocol() {
 fn rules_know_no_wire_version() {
     const TRICKS: &[&str] =
         &["WireVersion::", "WireVersion(", ".extensions", r"\0", "Id(0)", "Token(0)", "OtherChannel"];
-    let rules = ["clients", "health", "membership", "node", "roles"].map(in_core);
+    let rules = ["engine/roles", "health", "membership", "node", "roles"].map(in_core);
     let found =
         inside(product_files(), &rules).flat_map(|file| lines_with(&file.name, file.product(), TRICKS));
     expect_none("keep wire versions and encodings in `wire` and `message`", found);

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use gms_core::CommandError;
-use gms_core::clients::CLAIMS_MAX;
+use gms_core::engine::roles::CLAIMS_MAX;
 use gms_core::event::{Status, Warning};
 use gms_net::accounts::Accounts;
 use tokio::sync::{oneshot, watch};

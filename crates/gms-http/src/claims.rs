@@ -1,7 +1,7 @@
 //! Keeps the open *claims* of HTTP clients under random ids, and limits their request rates.
 //!
 //! A claim is a client's standing request for a job, lock or shards. It is granted *turns*, periods of
-//! exclusive ownership, by the rules in `gms_core::clients`.
+//! exclusive ownership, by the rules in `gms_core::engine::roles`.
 
 mod proofs;
 mod registry;

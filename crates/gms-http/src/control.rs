@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use gms_core::clients::{ClaimRequest, ClaimState, StoppedTurn};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::internal::{
@@ -15,7 +14,7 @@ use gms_core::internal::{
 };
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
-use gms_core::roles::{Order, Progress};
+use gms_core::roles::{ClaimRequest, ClaimState, Order, Progress, StoppedTurn};
 use gms_core::seeds::{BootstrapError, Bootstrapped, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::transport::CertificateStatus;
 use gms_core::view::View;

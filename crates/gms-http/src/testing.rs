@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_api::testing::{alone, sample};
-use gms_core::clients::{ClaimRequest, ClaimState};
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
 use gms_core::member::MemberId;
-use gms_core::roles::{MoveRefusal, Order, Progress};
+use gms_core::roles::{ClaimRequest, ClaimState, MoveRefusal, Order, Progress};
 use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
 use gms_core::{
@@ -168,7 +167,7 @@ impl Control for Fake {
         Err(ClaimError::Stopped)
     }
 
-    async fn release_by_secret(&self, _: Vec<gms_core::clients::StoppedTurn>) -> Result<bool, ClaimError> {
+    async fn release_by_secret(&self, _: Vec<gms_core::roles::StoppedTurn>) -> Result<bool, ClaimError> {
         Err(ClaimError::Stopped)
     }
 

@@ -12,7 +12,8 @@ pub(crate) mod job;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, ClaimRequest, ClaimState, StoppedTurn, TurnDeadline, TurnSecret};
+use gms_core::engine::roles::TurnDeadline;
+use gms_core::roles::{ClaimId, ClaimRequest, ClaimState, StoppedTurn, TurnSecret};
 use gms_core::{Timestamp, Token};
 use serde::{Deserialize, Serialize};
 

@@ -10,9 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use gms_core::clients::{ClaimId, ClaimState};
-use gms_core::engine::OrderId;
-use gms_core::roles::{CrontabReport, Notice, Order, Outcome, Progress, Run};
+use gms_core::engine::roles::OrderId;
+use gms_core::roles::{ClaimId, ClaimState, CrontabReport, Notice, Order, Outcome, Progress, Run};
 use gms_core::{ClaimError, RoleOptions, Timestamp, Token};
 use gms_worker::{Calendar, Ended, JobId, JobKind, JobSpec, Request, ScheduleSpec, Worker};
 

@@ -7,9 +7,8 @@
 
 use std::time::Duration;
 
-use gms_core::Token;
-use gms_core::clients::{ClaimError, ClaimId, ClaimState, TurnSecret};
-use gms_core::roles::{Entry, Progress, Report};
+use gms_core::roles::{ClaimId, ClaimState, Entry, Progress, Report, TurnSecret};
+use gms_core::{ClaimError, Token};
 
 /// Names a job. The driver picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -17,8 +17,7 @@ use super::context::{Context, SentRequest};
 use super::io::Event;
 use super::outbox::UpdateOutbox;
 use super::spec::JobSpec;
-use gms_core::clients::{ClaimId, TurnSecret};
-use gms_core::roles::{Report, Unfit};
+use gms_core::roles::{ClaimId, Report, TurnSecret, Unfit};
 use gms_core::{Timestamp, Token};
 
 /// The pause after all members were tried.

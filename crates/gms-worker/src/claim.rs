@@ -21,9 +21,9 @@ use super::calls::{Answer, Call, Obstacle, Reason, Status, TurnStatus};
 use super::context::{Context, SentRequest, WallClockSample};
 use super::outbox::UpdateOutbox;
 use super::session::{renewal_interval, retry_pause};
-use gms_core::clients::{ClaimError, ClaimId, TurnDeadline, TurnSecret};
-use gms_core::roles::{Progress, Report};
-use gms_core::{Timestamp, Token, planted};
+use gms_core::engine::roles::TurnDeadline;
+use gms_core::roles::{ClaimId, Progress, Report, TurnSecret};
+use gms_core::{ClaimError, Timestamp, Token, planted};
 
 /// How often a service reports that it has finished, before it closes its claim anyway.
 const FINISH_TRIES_MAX: u8 = 3;

@@ -11,8 +11,7 @@ use super::calls::{Call, JobId, Request};
 use super::io::{Event, JobOutput, Output};
 use super::session::WorkerSession;
 use gms_core::Timestamp;
-use gms_core::clients::ClaimId;
-use gms_core::roles::owners_time;
+use gms_core::roles::{ClaimId, owners_time};
 use litemap::LiteMap;
 
 #[derive(Debug, Default)]

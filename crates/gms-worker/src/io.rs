@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use super::calls::{Answer, JobId, Obstacle, Request, Status};
 use super::spec::JobSpec;
-use gms_core::clients::ClaimId;
-use gms_core::roles::{CrontabReport, Notice, Outcome, Progress, Run, Trouble};
+use gms_core::roles::{ClaimId, CrontabReport, Notice, Outcome, Progress, Run, Trouble};
 use gms_core::{Timestamp, Token};
 
 /// What has happened.

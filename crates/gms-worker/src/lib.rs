@@ -32,7 +32,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use gms_core::Timestamp;
-use gms_core::clients::ClaimId;
+use gms_core::roles::ClaimId;
 use litemap::LiteMap;
 
 use claim::OpenClaim;

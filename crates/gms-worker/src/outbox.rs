@@ -10,8 +10,7 @@
 use std::time::Duration;
 
 use super::context::Context;
-use gms_core::clients::ClaimId;
-use gms_core::roles::{Entry, Progress};
+use gms_core::roles::{ClaimId, Entry, Progress};
 use gms_core::{Timestamp, planted};
 
 /// How often the pause between repeats doubles. Without that backoff, the repeats would add load to

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::calls::{Call, Renewal};
-use gms_core::clients::ClaimId;
+use gms_core::roles::ClaimId;
 use gms_core::{Timestamp, Token};
 use litemap::LiteMap;
 

@@ -3,8 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, TurnSecret};
-use gms_core::roles::{Action, Entry, Notice, Outcome, Progress, Run};
+use gms_core::roles::{Action, ClaimId, Entry, Notice, Outcome, Progress, Run, TurnSecret};
 use gms_core::{Timestamp, Token};
 
 use super::*;

@@ -145,6 +145,9 @@ fn a_stored_grace_period_does_not_make_a_starting_member_look_cut_off() {
         setup.stored_memo = Some(snapshot_with_grace(Duration::from_secs(20)));
     });
     outputs_of(&mut engine, Input::Timeout);
-    let lock = crate::clients::ClaimRequest::lock("l").without_waiting();
-    assert_eq!(engine.open_claim(NOW, crate::clients::ClaimId(0), lock), Err(crate::ClaimError::Starting));
+    let lock = crate::model::roles::claim::ClaimRequest::lock("l").without_waiting();
+    assert_eq!(
+        engine.open_claim(NOW, crate::model::roles::claim::ClaimId(0), lock),
+        Err(crate::ClaimError::Starting)
+    );
 }

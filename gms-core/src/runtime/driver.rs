@@ -31,9 +31,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::clients::{ClaimId, SessionId};
 use crate::clock;
-use crate::engine::{CommandError, Engine, OrderError, OrderId, Setup};
+use crate::engine::roles::{OrderId, SessionId};
+use crate::engine::{CommandError, Engine, OrderError, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::followers::list::MemberList;
@@ -41,6 +41,7 @@ use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::codec::{self, DecodeError};
 use crate::message::{DatagramBody, JoinRefusal, Message, Note};
+use crate::model::roles::claim::ClaimId;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::{Progress, names_max};

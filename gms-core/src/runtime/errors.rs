@@ -5,11 +5,11 @@
 
 use std::io;
 
-use crate::clients::ClaimError;
 use crate::config::ConfigError;
 use crate::engine::SetupError;
 use crate::event::{JoinFailure, StopReason};
 use crate::member::RecordFault;
+use crate::model::roles::refusals::ClaimError;
 use crate::roles::OptionError;
 use crate::runtime::address::network::NetworkError;
 use crate::seeds::SeedError;

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::clients::ClaimError;
 use crate::engine::{CommandError, SeedsError};
 use crate::event::{Delays, State, Status, StopReason, Warning};
 use crate::evidence::Verdict;
 use crate::io::Command;
 use crate::member::{Member, MemberId};
+use crate::model::roles::refusals::ClaimError;
 use crate::runtime::errors::JoinError;
 use crate::runtime::lease::Lease;
 use crate::runtime::metrics::Metrics;

@@ -15,13 +15,9 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use crate::clients::{
-    ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
-};
+use crate::engine::roles::{ClaimCall, ClaimRelease, Renewal, Renewed, SessionId};
 use crate::engine::shutdown::Shutdown;
-use crate::engine::{
-    ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stored,
-};
+use crate::engine::{CommandError, ForgetError, MoveError, OrderError, SeedsError, Stored};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
 use crate::io::{Command, Update};
@@ -30,6 +26,9 @@ use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress};
 use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
+use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState};
+use crate::model::roles::refusals::ClaimError;
+use crate::model::roles::secret::StoppedTurn;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::{Order, Progress};

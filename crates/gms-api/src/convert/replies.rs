@@ -1,8 +1,7 @@
 //! Constructors for the API's short answers. The types are non-exhaustive, so the server can't build them
 //! itself.
 
-use gms_core::clients;
-use gms_core::clients::ClaimState;
+use gms_core::roles::ClaimState;
 
 use super::whole_millis;
 use crate::{
@@ -74,7 +73,7 @@ pub fn problem(status: u16, title: &str, detail: String, code: Option<&str>) -> 
 
 /// A claim. Its times are rounded down, so a client never gets more than the member gave.
 pub fn claim(id: String, state: ClaimState) -> Claim {
-    let turn = |turn: clients::ClientTurn| ClientTurn {
+    let turn = |turn: gms_core::roles::ClientTurn| ClientTurn {
         role: turn.role,
         token: turn.token.0,
         shard: turn.shard,
@@ -82,7 +81,7 @@ pub fn claim(id: String, state: ClaimState) -> Claim {
         handover_asked: turn.handover_asked,
         progress: turn.progress.map(Into::into),
         cluster_time_ms: turn.cluster_time_ms,
-        secret: turn.secret.map(clients::TurnSecret::to_hex),
+        secret: turn.secret.map(gms_core::roles::TurnSecret::to_hex),
     };
     Claim {
         id,
@@ -95,7 +94,7 @@ pub fn claim(id: String, state: ClaimState) -> Claim {
 }
 
 /// The answer to a session's renewal, as yet without its claims.
-pub fn renewal(session: String, version: u64, renewed: &clients::Renewed) -> Renewal {
+pub fn renewal(session: String, version: u64, renewed: &gms_core::engine::roles::Renewed) -> Renewal {
     Renewal {
         session,
         version,
@@ -108,6 +107,6 @@ pub fn renewal(session: String, version: u64, renewed: &clients::Renewed) -> Ren
 }
 
 /// A claim of a session has ended.
-pub fn ended_claim(id: String, status: u16, why: &clients::ClaimError) -> EndedClaim {
+pub fn ended_claim(id: String, status: u16, why: &gms_core::ClaimError) -> EndedClaim {
     EndedClaim { id, status, code: why.code().into(), detail: why.to_string() }
 }

@@ -4,8 +4,8 @@
 //! a change. So each request names the version of the last answer, and after a mismatch the client starts
 //! over.
 //!
-//! A renewal passes through four types. The HTTP body, `RenewalRequest`, becomes a `clients::Renewal` for the
-//! member's core. The core's result, `clients::Renewed`, becomes the HTTP answer, `Renewal`.
+//! A renewal passes through four types. The HTTP body, `RenewalRequest`, becomes a `gms_core::engine::roles::Renewal` for the
+//! member's core. The core's result, `gms_core::engine::roles::Renewed`, becomes the HTTP answer, `Renewal`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use gms_api::{EndedClaim, Renewal, RenewalRequest, convert};
-use gms_core::clients::{self, CLAIMS_MAX, ClaimId};
+use gms_core::engine::roles::CLAIMS_MAX;
+use gms_core::roles::ClaimId;
 use gms_core::{ClaimError, ClientSession, Token, clock};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -108,7 +109,7 @@ impl Claims {
         mut session: Session,
         request: RenewalRequest,
     ) -> Result<Renewal, Problem> {
-        let (mut renewal, mut gone) = (clients::Renewal::new(clock::now()), Vec::new());
+        let (mut renewal, mut gone) = (gms_core::engine::roles::Renewal::new(clock::now()), Vec::new());
         session.rate.count(renewal.arrived, REQUESTS_MAX, "renewals of one session")?;
         let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis).min(session.renew_within);
         // Only a request without changes waits for news.
@@ -144,7 +145,7 @@ impl Claims {
 
 impl Session {
     /// Builds the next HTTP answer. `gone` has the request's ids that name no claim, which count as expired.
-    fn answer(&mut self, renewed: clients::Renewed, gone: Vec<String>) -> Renewal {
+    fn answer(&mut self, renewed: gms_core::engine::roles::Renewed, gone: Vec<String>) -> Renewal {
         (self.version, self.renew_within) = (self.version + 1, renewed.renew_within);
         let mut answer = convert::renewal(self.id.clone(), self.version, &renewed);
         let mut ends: BTreeMap<_, _> = gone.into_iter().map(|id| (id, ClaimError::Expired)).collect();

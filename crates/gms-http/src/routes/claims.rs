@@ -13,8 +13,9 @@ use gms_api::{
     Claim, ClaimQuery, ClaimRequest, Entry, Proof, ReleaseRequest, Released, Renewal, RenewalRequest, Report,
     TurnsRequest, Woken, convert,
 };
-use gms_core::clients::{self, CLAIMS_MAX, ClaimState, StoppedTurn, TurnSecret};
+use gms_core::engine::roles::CLAIMS_MAX;
 use gms_core::member::is_name;
+use gms_core::roles::{ClaimState, StoppedTurn, TurnSecret};
 use gms_core::{ClaimError, ClientClaim, RoleOptions, Token, roles};
 
 use super::call::Call;
@@ -73,15 +74,15 @@ async fn register(
     call.app.runs.admit(name, request.lock.is_some(), party, call.caller.pid).await.map(Some)
 }
 
-fn wanted(request: &ClaimRequest) -> Result<clients::ClaimRequest, Problem> {
+fn wanted(request: &ClaimRequest) -> Result<roles::ClaimRequest, Problem> {
     let wrong = |detail: &str| Err(Problem::invalid(detail));
     let wanted = match (&request.role, &request.lock, &request.shards, request.count) {
-        (Some(name), None, None, None) => clients::ClaimRequest::role(name),
-        (None, Some(name), None, None) => clients::ClaimRequest::lock(name),
+        (Some(name), None, None, None) => roles::ClaimRequest::role(name),
+        (None, Some(name), None, None) => roles::ClaimRequest::lock(name),
         (None, None, Some(_), _) if request.is_try => {
             return wrong("shards can't be tried: leave out \"try\"");
         }
-        (None, None, Some(name), Some(count)) => clients::ClaimRequest::shards(name, count),
+        (None, None, Some(name), Some(count)) => roles::ClaimRequest::shards(name, count),
         _ => return wrong(&format!("a claim is for one role, lock or group: {SHAPE}")),
     };
     let wanted = wanted.options(options(request)?);

@@ -8,9 +8,8 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, StoppedTurn, TurnSecret};
-use gms_core::engine::{ClaimCall, ClaimRelease};
-use gms_core::roles::Owner;
+use gms_core::engine::roles::{ClaimCall, ClaimRelease};
+use gms_core::roles::{ClaimId, Owner, StoppedTurn, TurnSecret};
 use gms_core::{ClaimError, Timestamp, Token};
 
 use crate::client::{Client, Takes};

@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use gms_core::Token;
-use gms_core::clients::ClaimId;
-use gms_core::engine::{ClaimCall, ClaimRelease, Input};
+use gms_core::engine::Input;
+use gms_core::engine::roles::{ClaimCall, ClaimRelease};
 use gms_core::protocol::Command;
+use gms_core::roles::ClaimId;
 
 use crate::client::PREFIX;
 use crate::network::Host;

@@ -15,9 +15,8 @@ mod programs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_core::clients::ClaimId;
-use gms_core::engine::ClaimRelease;
-use gms_core::roles::{CrontabCopy, CrontabReport, Trouble};
+use gms_core::engine::roles::ClaimRelease;
+use gms_core::roles::{ClaimId, CrontabCopy, CrontabReport, Trouble};
 use gms_core::{RoleOptions, Timestamp};
 use gms_worker::{Input, JobId, JobInput, Members, Output, Reload, Request, Worker};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use gms_api::client::{Client, ErrorKind};
 use gms_api::{Claim, ClaimRequest, ClaimTurns, RenewalRequest, Report, StoppedTurn, TurnId};
-use gms_core::clients::ClaimId;
+use gms_core::roles::ClaimId;
 use gms_core::{ClaimError, Timestamp, Token, clock};
 use gms_worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request};
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use gms_core::clients::ClaimId;
 use gms_core::internal::replica_report;
+use gms_core::roles::ClaimId;
 use gms_core::{ClaimError, Gms, Role, Timestamp, Token, Turn, clock};
 use gms_http::daemon::RunKeeper;
 use gms_worker::{Answer, Call, Input, Obstacle, Reason, Request, Status, TurnStatus};

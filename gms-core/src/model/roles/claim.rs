@@ -18,7 +18,7 @@ use super::request::Kind;
 use super::secret::TurnSecret;
 
 /// Identifies a claim (a client's registration for a role). The caller of
-/// [`Clients::open`](crate::clients::Clients::open) picks it, and uses it once.
+/// [`Engine::open_claim`](crate::engine::Engine::open_claim) picks it, and uses it once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ClaimId(pub u64);
 

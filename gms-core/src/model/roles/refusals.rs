@@ -37,7 +37,7 @@ pub enum ClaimError {
         "{0:?} clashes with a role or group of shards that this member asks for: use another name or member"
     )]
     Taken(String),
-    /// The member serves [`CLAIMS_MAX`](crate::clients::CLAIMS_MAX) claims.
+    /// The member serves [`CLAIMS_MAX`](crate::engine::roles::CLAIMS_MAX) claims.
     #[error("a member serves at most 8192 claims: use another member")]
     TooManyClaims,
     /// The member has reached its limit of requested names.

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::clients::ClaimError;
 use crate::event::{Event, State, StopReason};
 use crate::io::{Command, Input};
+use crate::model::roles::refusals::ClaimError;
 use crate::runtime::state_dir::Write;
 use crate::runtime::trace::Tracer;
 use crate::time::Timestamp;

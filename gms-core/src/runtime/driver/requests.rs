@@ -11,13 +11,15 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::mpsc;
 
-use crate::clients::{ClaimError, ClaimId, ClaimRequest, SessionId};
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, OrderError};
+use crate::engine::roles::{ClaimCall, ClaimRelease, SessionId};
+use crate::engine::{CommandError, ForgetError, OrderError};
 use crate::event::{Event, Status, StopReason, Warning};
 use crate::io::{Command, CommandResult, CommandToken, Input, Update};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, has_service, is_services_tag};
 use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
 use crate::message::NoteBody;
+use crate::model::roles::claim::{ClaimId, ClaimRequest};
+use crate::model::roles::refusals::ClaimError;
 use crate::roles::{MoveRefusal, only_locks_differ, overlaps};
 use crate::runtime::request::{ClaimUpdate, ClientCall, Listener, Request, Tags};
 use crate::runtime::warnings;

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use crate::clients::{
-    ClaimError, ClaimId, ClaimRequest, ClaimState, Renewal, Renewed, SessionId, StoppedTurn,
-};
-use crate::engine::{ClaimCall, ClaimRelease};
+use crate::engine::roles::{ClaimCall, ClaimRelease, Renewal, Renewed, SessionId};
+use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState};
+use crate::model::roles::refusals::ClaimError;
+use crate::model::roles::secret::StoppedTurn;
 use crate::model::token::Token;
 use crate::roles::{Entry, Report};
 use crate::runtime::alarm;

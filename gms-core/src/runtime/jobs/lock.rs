@@ -3,7 +3,8 @@
 //! Each call queues a claim (a registration for the lock) with the event loop. It returns a
 //! [`Turn`]: a guard for one term of ownership, with a fencing token.
 
-use crate::clients::{ClaimError, ClaimRequest};
+use crate::model::roles::claim::ClaimRequest;
+use crate::model::roles::refusals::ClaimError;
 use crate::roles::RoleOptions;
 use crate::runtime::handle::Gms;
 use crate::runtime::jobs::turn::Turn;

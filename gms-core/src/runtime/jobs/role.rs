@@ -18,11 +18,13 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::clients::{ClaimError, ClaimRequest};
 use crate::clock;
-use crate::engine::{ClaimCall, ClaimRelease, CommandError, ForgetError, MoveError, OrderError};
+use crate::engine::roles::{ClaimCall, ClaimRelease};
+use crate::engine::{CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
 use crate::member::MemberId;
+use crate::model::roles::claim::ClaimRequest;
+use crate::model::roles::refusals::ClaimError;
 use crate::roles::{
     MoveRefusal, Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of,
 };

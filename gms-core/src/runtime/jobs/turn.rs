@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::engine::ClaimCall;
+use crate::engine::roles::ClaimCall;
 use crate::model::token::Token;
 use crate::roles::{Entry, Progress};
 use crate::runtime::kill_timer::Guard;

@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
-use gms_core::clients::{self, ClaimId, ClaimRequest, SessionId, StoppedTurn};
-use gms_core::engine::{ClaimCall, ClaimRelease};
+use gms_core::engine::roles::{ClaimCall, ClaimRelease, SessionId};
+use gms_core::roles::{ClaimId, ClaimRequest, StoppedTurn};
 use gms_core::{ClaimError, Timestamp, Token};
 use gms_worker::{Answer, Call, Input, Obstacle, Reason, Renewal, Renewed, Request, Status};
 
@@ -210,7 +210,8 @@ impl World {
     }
 
     fn renew_all(&mut self, number: usize, index: usize, asked: &Renewal, arrived: Timestamp) -> Reply {
-        let (host, mut renewal) = (self.processes[index].host, clients::Renewal::new(arrived));
+        let (host, mut renewal) =
+            (self.processes[index].host, gms_core::engine::roles::Renewal::new(arrived));
         let (server, claim) = (self.server(number, host), |id: &ClaimId| ClaimId(global(number, id.0)));
         renewal.claims =
             asked.claims.iter().map(|(id, token)| (claim(id), named(server, *id, *token))).collect();

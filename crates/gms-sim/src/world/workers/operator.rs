@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_core::engine::ClaimRelease;
+use gms_core::engine::roles::ClaimRelease;
 use gms_core::roles::{JobState, Order, Run};
 use gms_worker::Input;
 

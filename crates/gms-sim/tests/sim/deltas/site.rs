@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gms_core::clients::{ClaimId, ClaimRequest, ClientTurn};
 use gms_core::config::Config;
-use gms_core::engine::{ClaimCall, Engine, Input, Output, Setup, Update};
+use gms_core::engine::roles::ClaimCall;
+use gms_core::engine::{Engine, Input, Output, Setup, Update};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::Endpoint;
 use gms_core::protocol::codec;
 use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{DATAGRAM_BYTES_MAX, Message};
 use gms_core::protocol::output::Destination;
-use gms_core::roles::{Order, Outcome, Planner, Step};
+use gms_core::roles::{ClaimId, ClaimRequest, ClientTurn, Order, Outcome, Planner, Step};
 use gms_core::{MemberId, RoleOptions, Timestamp, Token, View};
 use gms_sim::network::{Host, address};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gms_api::client::{Error, ErrorKind};
 use gms_api::{Claim, Released};
-use gms_core::clients::TurnSecret;
+use gms_core::roles::TurnSecret;
 use gms_core::{ClaimError, Token};
 use gms_worker::{Answer, Obstacle, Reason, Status, TurnStatus};
 

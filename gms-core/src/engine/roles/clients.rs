@@ -31,6 +31,8 @@ mod stopped;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::io::RoleCommand;
+use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState};
+use crate::model::roles::refusals::ClaimError;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::node::Node;
@@ -44,9 +46,6 @@ use refusals::Attempt;
 use sessions::Sessions;
 use stopped::StoppedTurns;
 
-pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
-pub use crate::model::roles::refusals::ClaimError;
-pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use claim::TurnDeadline;
 #[doc(hidden)]
 pub use sessions::{Renewal, Renewed, SessionId};

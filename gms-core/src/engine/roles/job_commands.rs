@@ -19,21 +19,21 @@ use crate::time::Timestamp;
 pub struct OrderId(u64);
 
 #[derive(Debug, Default)]
-pub(super) struct JobCommands {
+pub(in crate::engine) struct JobCommands {
     count: u64,
     pending: Vec<PendingCommand>,
-    pub(super) responses: VecDeque<(OrderId, Result<Progress, OrderError>)>,
+    pub(in crate::engine) responses: VecDeque<(OrderId, Result<Progress, OrderError>)>,
 }
 
 #[derive(Debug)]
 pub(super) struct JobCommand {
     /// The job's name.
-    pub(super) role: String,
-    pub(super) order: Order,
+    pub(in crate::engine) role: String,
+    pub(in crate::engine) order: Order,
     /// The token of this member's view when the operator gave it.
-    pub(super) given_in: Token,
+    pub(in crate::engine) given_in: Token,
     /// Whether the command should rewind a schedule that a wrong clock has moved into the future.
-    pub(super) rewinds: bool,
+    pub(in crate::engine) rewinds: bool,
 }
 
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl JobCommands {
 
     /// Queues the result of each command that has succeeded, failed or timed out.
     //= docs/protocol.md#sc-10
-    pub(super) fn advance(&mut self, now: Timestamp, node: &Node) {
+    pub(in crate::engine) fn advance(&mut self, now: Timestamp, node: &Node) {
         self.pending.retain_mut(|command| {
             let result = match command.result(node) {
                 Some(result) => result,
@@ -67,7 +67,7 @@ impl JobCommands {
         });
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
+    pub(in crate::engine) fn poll_timeout(&self) -> Option<Timestamp> {
         self.pending.iter().map(|command| command.deadline).min()
     }
 }

@@ -21,7 +21,8 @@ use crate::roles::Owner;
 use crate::time::Timestamp;
 use crate::view::View;
 
-use super::{CLAIMS_MAX, ClaimId, Clients};
+use super::{CLAIMS_MAX, Clients};
+use crate::model::roles::claim::ClaimId;
 
 /// Most releases that are repeated at the fast rate.
 const FEW_RELEASES: usize = 128;
