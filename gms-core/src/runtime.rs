@@ -32,8 +32,6 @@ mod driver;
 mod effects;
 mod errors;
 mod handle;
-mod jobs;
-mod kill_timer;
 mod lease;
 mod listing;
 mod member_log;
@@ -42,6 +40,7 @@ mod priority;
 mod questions;
 mod quiet_log;
 mod request;
+mod roles;
 mod seeds;
 mod shared;
 pub(crate) mod state_dir;
@@ -59,16 +58,16 @@ pub use address::network::{Network, NetworkError};
 pub use builder::Builder;
 pub use errors::{JoinError, RoleError, StartError};
 pub use handle::Gms;
-pub use jobs::client::ClientClaim;
-#[doc(hidden)]
-pub use jobs::client::ClientSession;
-pub use jobs::role::{JobError, JobResult, Reporter, Role, Shards};
-pub use jobs::turn::Turn;
 pub use lease::Lease;
 pub use observe::measures::{Histogram, Measured};
 pub use observe::stats::Stats;
 #[doc(hidden)]
 pub use questions::{AskError, Question};
+pub use roles::client::ClientClaim;
+#[doc(hidden)]
+pub use roles::client::ClientSession;
+pub use roles::role::{JobError, JobResult, Reporter, Role, Shards};
+pub use roles::turn::Turn;
 pub use serving::{ServingList, ServingStream};
 pub use streams::events::{EventStream, StampedEvent};
 pub use streams::members::{MemberChange, MemberStream};

@@ -30,7 +30,7 @@ use crate::runtime::drain_file::DrainFile;
 use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
-use crate::runtime::jobs::token_file::TokenFile;
+use crate::runtime::roles::token_file::TokenFile;
 use crate::runtime::state_dir::{self, Opener, StateDir};
 use crate::runtime::streams::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::trace::{TraceSink, Tracer};

@@ -12,9 +12,9 @@ use crate::runtime::observe::measures::Histogram;
 use crate::runtime::observe::stats::{Counters, Stats};
 use crate::view::View;
 
-mod jobs;
 #[cfg(feature = "metrics")]
 mod publisher;
+mod roles;
 #[cfg(feature = "metrics")]
 pub use publisher::Publisher;
 

@@ -7,6 +7,8 @@
 //! The *lease* is the member's time-limited right to work on its *roles*: jobs and locks with one
 //! owner at a time. *Shards* are a group of numbered roles.
 
+pub(super) mod roles;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,8 +32,8 @@ use crate::model::token::Token;
 use crate::roles::{names_max, overlaps};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
-use crate::runtime::kill_timer::{KillTimer, LeaseWindow};
 use crate::runtime::observe::stats::{Counters, Stats};
+use crate::runtime::shared::roles::{KillTimer, LeaseWindow};
 use crate::runtime::streams::choices::Choices;
 use crate::runtime::streams::events::Subscriptions;
 use crate::runtime::streams::followers::Followers;

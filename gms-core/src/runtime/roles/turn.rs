@@ -11,8 +11,8 @@ use std::time::Duration;
 use crate::engine::roles::ClaimCall;
 use crate::model::token::Token;
 use crate::roles::{Entry, Progress};
-use crate::runtime::kill_timer::Guard;
-use crate::runtime::request::{ClaimHandle, Grant, TurnUpdate};
+use crate::runtime::request::roles::{ClaimHandle, Grant, TurnUpdate};
+use crate::runtime::shared::roles::Guard;
 
 /// One term of ownership of a role, returned by [`Role::next`](crate::Role::next),
 /// [`Shards::next`](crate::Shards::next) or [`Gms::lock`](crate::Gms::lock).

@@ -23,12 +23,12 @@ use crate::time::Timestamp;
 
 /// The lease under which turns run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LeaseWindow {
+pub(in crate::runtime) struct LeaseWindow {
     /// Identifies the lease by member id and lease number.
-    pub(super) id: (MemberId, u64),
-    pub(super) until: Timestamp,
+    pub(in crate::runtime) id: (MemberId, u64),
+    pub(in crate::runtime) until: Timestamp,
     /// How long the application has to drop a turn that has ended.
-    pub(super) grace: Duration,
+    pub(in crate::runtime) grace: Duration,
 }
 
 /// Says whether a turn has ended for another reason than its lease.
@@ -113,11 +113,11 @@ impl SharedTimer {
 
 /// A member's timer. It costs nothing until [`KillTimer::start`].
 #[derive(Debug, Default)]
-pub(super) struct KillTimer(Arc<SharedTimer>);
+pub(in crate::runtime) struct KillTimer(Arc<SharedTimer>);
 
 impl KillTimer {
     /// Creates the kernel's timer, unless that is done.
-    pub(super) fn start(&self) -> Result<(), OptionError> {
+    pub(in crate::runtime) fn start(&self) -> Result<(), OptionError> {
         let mut state = self.0.lock();
         if state.has_thread {
             return Ok(());
@@ -135,7 +135,7 @@ impl KillTimer {
     }
 
     /// Guards a turn that started under the lease `id`. Returns `None` if it has ended already.
-    pub(super) fn guard(&self, id: (MemberId, u64), is_over: IsOver) -> Option<Guard> {
+    pub(in crate::runtime) fn guard(&self, id: (MemberId, u64), is_over: IsOver) -> Option<Guard> {
         let mut state = self.0.lock();
         let is_covered = state.lease.is_some_and(|lease| lease.id == id && clock::now() < lease.until);
         if !is_covered || is_over() {
@@ -150,7 +150,7 @@ impl KillTimer {
 
     /// Follows the member's lease. A renewal waits for [`Self::renew`], because the same step may
     /// have ended a turn.
-    pub(super) fn follow(&self, mut lease: Option<LeaseWindow>) {
+    pub(in crate::runtime) fn follow(&self, mut lease: Option<LeaseWindow>) {
         let mut state = self.0.lock();
         state.renewed_until = lease.map(|new| new.until);
         match (state.lease, &mut lease) {
@@ -165,7 +165,7 @@ impl KillTimer {
 
     /// Applies the last renewal to the running turns. Call it after the application's turns are
     /// updated.
-    pub(super) fn renew(&self, have_turns_changed: bool) {
+    pub(in crate::runtime) fn renew(&self, have_turns_changed: bool) {
         let mut state = self.0.lock();
         if have_turns_changed {
             state.end(|is_over| is_over());
@@ -186,7 +186,7 @@ impl Drop for KillTimer {
 
 /// Keeps one turn on the timer. Once it is dropped, that turn can no longer kill the process.
 #[derive(Debug)]
-pub(super) struct Guard {
+pub(in crate::runtime) struct Guard {
     timer: Arc<SharedTimer>,
     number: u64,
 }

@@ -7,8 +7,8 @@ use crate::model::roles::claim::ClaimRequest;
 use crate::model::roles::refusals::ClaimError;
 use crate::roles::RoleOptions;
 use crate::runtime::handle::Gms;
-use crate::runtime::jobs::turn::Turn;
-use crate::runtime::request::ClaimHandle;
+use crate::runtime::request::roles::ClaimHandle;
+use crate::runtime::roles::turn::Turn;
 
 impl Gms {
     /// Waits until this task holds the cluster-wide lock `name`. Drop the [`Turn`] to unlock.

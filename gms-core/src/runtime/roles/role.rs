@@ -31,8 +31,9 @@ use crate::roles::{
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;
-use crate::runtime::jobs::turn::Turn;
-use crate::runtime::request::{ClaimHandle, Grants, Request};
+use crate::runtime::request::Request;
+use crate::runtime::request::roles::{ClaimHandle, Grants};
+use crate::runtime::roles::turn::Turn;
 use crate::runtime::shared::Shared;
 use crate::view::View;
 

@@ -22,9 +22,8 @@ use crate::model::token::Token;
 use crate::roles::{Entry, Report};
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
-use crate::runtime::request::{
-    ClaimHandle, ClaimUpdate, ClientCall, ClientListener, Listener, Request, RequestQueue,
-};
+use crate::runtime::request::roles::{ClaimHandle, ClaimUpdate, ClientCall, ClientListener, Listener};
+use crate::runtime::request::{Request, RequestQueue};
 
 impl Gms {
     /// Asks for a role, a lock or shards on behalf of another program.
