@@ -19,16 +19,12 @@ use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::view::{Change, View, ViewId};
 
-pub(crate) mod causes;
-mod display;
-mod explain;
+mod search;
 pub(crate) mod status;
 mod view_change;
 mod warning;
 
-use causes::mismatch::{IP_VERSION_STEP, MTU_STEP};
-pub use causes::search::Search;
-pub use explain::advice;
+pub use search::Search;
 #[cfg(feature = "runtime")]
 pub(crate) use status::Delays;
 pub use status::{Lease, MemberRow, MemberStatus, SeedRow, State, Status};
@@ -63,18 +59,6 @@ pub enum Misfit {
     /// Neither has a key or certificates, and one does not admit the other's Unix user.
     #[error("runs as another user, and one of the two members admits only its operators")]
     User,
-}
-
-impl Misfit {
-    /// What an operator can do if the network is the cause. `None` if a setting is.
-    #[doc(hidden)]
-    pub const fn network_advice(self) -> Option<&'static str> {
-        match self {
-            Self::Family => Some(IP_VERSION_STEP),
-            Self::Mtu => Some(MTU_STEP),
-            Self::Transport | Self::Cluster | Self::Certificate | Self::Key | Self::User => None,
-        }
-    }
 }
 
 /// The id and name of the member that an event is about. It may have left the view.

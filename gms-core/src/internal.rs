@@ -6,19 +6,7 @@
 pub use crate::engine::rejoin::FLAPS_WITHIN;
 pub use crate::engine::seat_guard::wait_for_seed_name;
 pub use crate::engine::shutdown::Shutdown;
-pub use crate::event::causes::addresses::{
-    AdvertiseHint, LEAVE_LOOPBACK, WrongPort, on_loopback, open_port, silence,
-};
-pub use crate::event::causes::founding::first_start_step;
-pub use crate::event::causes::lines::{is_outdated, misfit, waiting};
-pub use crate::event::causes::lists::{CHANGE_VOTERS, Lists};
-pub use crate::event::causes::mismatch::Mismatch;
-#[cfg(feature = "runtime")]
-pub use crate::event::causes::outsider::{Outsider, Reply};
-pub use crate::event::causes::{
-    Absence, Advice, Clues, Evidence, JoinCause, OwnSettings, Stage, UNRESOLVED_ADVICE,
-};
-pub use crate::event::status::{Delays, PeerReport};
+pub use crate::event::status::Delays;
 pub use crate::followers::list::MemberList;
 pub use crate::followers::news::{
     ServiceNews, check_result, drain_change, new_check_result, new_drain, service_news,
@@ -57,6 +45,9 @@ pub use crate::seeds::join::{Join, parse_join};
 pub use crate::seeds::personal::{Mode, Origin};
 pub use crate::wire::roles::words::{Mistake, RUNS_AS};
 
+use crate::diagnosis::PeerReport;
+#[cfg(feature = "runtime")]
+use crate::diagnosis::{Advice, JoinCause, OwnSettings};
 use crate::roles::{RoleChange, RoleMark};
 use crate::seeds::{SeedList, SeedName};
 use crate::view::lift::ClusterChange;

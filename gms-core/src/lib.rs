@@ -80,6 +80,7 @@ pub mod planted;
 #[cfg(feature = "runtime")]
 pub mod clock;
 pub mod config;
+pub mod diagnosis;
 #[doc(hidden)]
 pub mod engine;
 pub mod event;

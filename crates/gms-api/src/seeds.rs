@@ -3,8 +3,8 @@
 //! Either *seeds* vote, the fixed addresses in `--join`, or *replicas* choose their own voters. An operator
 //! *recovers* a cluster of seeds, and *bootstraps* one of replicas.
 
+use gms_core::diagnosis::Mismatch;
 use gms_core::event::{Misfit, SeedAnswer};
-use gms_core::internal::Mismatch;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_core::config::Timing;
+use gms_core::diagnosis::PeerReport;
 use gms_core::event::{Lease, MemberRow, MemberStatus, QuorumReport, SeedAnswer, SeedRow, State, Status};
-use gms_core::internal::{PeerReport, ReplicaReport};
+use gms_core::internal::ReplicaReport;
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::view::{Founding, View};

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use gms_core::diagnosis::PeerReport;
 use gms_core::event::{State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{
-    BootstrapProgress, Choice, Delays, MemberList, OrderRequest, PeerReport, ReplicaReport,
-};
+use gms_core::internal::{BootstrapProgress, Choice, Delays, MemberList, OrderRequest, ReplicaReport};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::roles::{ClaimRequest, ClaimState, Order, Progress, StoppedTurn};

@@ -14,8 +14,9 @@ use std::time::{Duration, SystemTime};
 
 use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
+use gms_core::diagnosis::JoinCause;
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::{self, JoinCause, Mode, mode};
+use gms_core::internal::{Mode, mode};
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -146,21 +147,22 @@ impl Recorder {
 
     /// Replaces the advice on a join that fails. The member knows more than its event, such as its own settings.
     fn add_cause(&self, event: &Core, kind: &mut EventKind) {
-        let own = internal::own_settings(&self.gms);
+        let own = gms_core::internal::own_settings(&self.gms);
         match (event, kind) {
             (Core::SeedMisfit { seed, answer }, EventKind::SeedMisfit(row)) => {
-                row.advice = Some(internal::misfit(seed, answer, &own));
+                row.advice = Some(gms_core::diagnosis::misfit(seed, answer, &own));
             }
             (
                 Core::Waiting { search, refusal },
                 EventKind::Waiting { seeds, refusal: text, advice, routine, .. },
             ) => {
                 *seeds = convert::seed_replies(search, &own);
-                let peers = internal::peer_report(&self.gms);
+                let peers = gms_core::internal::peer_report(&self.gms);
                 if peers.clues.is_udp_blocked || peers.advertise_hint.is_some() {
                     *routine = None;
                 }
-                let Some((cause, why)) = internal::why_outside(&self.gms, search, refusal.as_ref()) else {
+                let Some((cause, why)) = gms_core::internal::why_outside(&self.gms, search, refusal.as_ref())
+                else {
                     return;
                 };
                 // The sentence shows a refusal in place of the advice.
@@ -215,7 +217,7 @@ impl Recorder {
         events: EventStream,
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
-        let mut events = internal::peek_quiet_events(events);
+        let mut events = gms_core::internal::peek_quiet_events(events);
         let (stop_on_drop, mut stopped) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);

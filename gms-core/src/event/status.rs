@@ -12,8 +12,6 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 use crate::view::{View, ViewId};
 
-use super::causes::Clues;
-use super::causes::addresses::AdvertiseHint;
 use super::{QuorumReport, SeedAnswer};
 
 /// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
@@ -39,24 +37,6 @@ pub struct Delays {
     pub to_majority: Duration,
     /// The shortest round trip to a majority, in the last hour in which it had one.
     pub round_trip: Duration,
-}
-
-/// What a member knows of its peers, beyond the released fields of [`Status`]. Each list has names.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub struct PeerReport {
-    /// The members that its followers still list, although the view lacks them.
-    pub held: Vec<String>,
-    /// Whether some of those fell silent together with half of the list.
-    pub may_be_cut_off: bool,
-    /// The members whose packets keep getting lost, even if the last few have arrived.
-    pub lossy: Vec<String>,
-    /// The voters that have left as planned, although no majority remained to remove them.
-    pub departed: Vec<String>,
-    /// What its messages show while it is in no cluster.
-    pub clues: Clues,
-    /// The advertised address that seems to keep it from them.
-    pub advertise_hint: Option<AdvertiseHint>,
 }
 
 /// A member's lifecycle state.

@@ -394,7 +394,7 @@ pub struct SharedSeedName {
 }
 
 impl SharedSeedName {
-    pub(super) const ADVICE: &str = "list each voter in --join by a name or address of its own; add --seat only if all these \
+    pub(crate) const ADVICE: &str = "list each voter in --join by a name or address of its own; add --seat only if all these \
                                      addresses lead to this one process; for identical replicas, use --join any:HOST";
 }
 

@@ -1,7 +1,6 @@
 //! Collects what `gms status` needs to know of the peers. It runs on request, and costs an idle member nothing.
 
-use crate::event::causes::Clues;
-use crate::event::status::PeerReport;
+use crate::diagnosis::{Clues, PeerReport};
 use crate::facts::contacts::Record;
 
 use super::{Node, Phase};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::event::causes::outsider::Reply;
+use crate::diagnosis::outsider::Reply;
 use crate::io::Input;
 use crate::member::canonical;
 use crate::message::{Datagram, DatagramBody, Frame, FrameBody};

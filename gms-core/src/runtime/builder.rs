@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::config::{self, Config, ConfigError, TimingOverrides};
+use crate::diagnosis::{Advice, founding};
 use crate::engine::Setup;
-use crate::event::causes::{Advice, founding};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag, with_services};
 use crate::member::{Endpoint, MemberId, RecordFault, is_name, tags};
 use crate::member::{NamedService, ServiceFault};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use gms_text::escape;
 
-use crate::event::causes::{UNRESOLVED_ADVICE, addresses, lines};
+use crate::diagnosis::{UNRESOLVED_ADVICE, addresses, lines};
 use crate::event::{Event, JoinRefusal, StopReason, ViewChange};
 use crate::followers::news::{check_result, drain_change, new_check_result, new_drain, service_news};
 use crate::member::Member;

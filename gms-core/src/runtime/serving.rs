@@ -13,8 +13,7 @@ use std::time::Duration;
 use futures_core::Stream;
 
 use crate::clock;
-use crate::event::causes::{JoinCause, OwnSettings};
-use crate::event::status::PeerReport;
+use crate::diagnosis::{JoinCause, OwnSettings, PeerReport};
 use crate::event::{JoinRefusal, Search};
 use crate::followers::list::MemberList;
 use crate::followers::serving::{Choice, service_key};

@@ -19,9 +19,8 @@ use tokio::sync::watch;
 
 use crate::clock;
 use crate::config::plain_name;
-use crate::event::causes::addresses::AdvertiseHint;
-use crate::event::causes::{Evidence, JoinCause, OwnSettings};
-use crate::event::status::PeerReport;
+use crate::diagnosis::addresses::AdvertiseHint;
+use crate::diagnosis::{Evidence, JoinCause, OwnSettings, PeerReport};
 use crate::event::{JoinRefusal, Search};
 use crate::event::{Lease, State, StopReason};
 use crate::facts::seat_clocks::owners_time;

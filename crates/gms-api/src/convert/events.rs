@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::SystemTime;
 
+use gms_core::diagnosis::{OwnSettings, advice, is_outdated, misfit};
 use gms_core::event::{
     ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, Removed, Search, SeedAnswer,
-    StopReason, Subject, ViewChange, advice,
+    StopReason, Subject, ViewChange,
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::internal::{
-    HEALTH_TAG, OwnSettings, UNCHECKED_TAG, is_outdated, is_services_tag, misfit, new_check_result,
-    new_drain, records_apart_from, service_news,
+    HEALTH_TAG, UNCHECKED_TAG, is_services_tag, new_check_result, new_drain, records_apart_from, service_news,
 };
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;

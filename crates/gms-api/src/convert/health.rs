@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
+use gms_core::diagnosis::{PeerReport, UNRESOLVED_ADVICE};
 use gms_core::event::{self, JoinRefusal, Status};
-use gms_core::internal::{PeerReport, ReplicaReport, UNRESOLVED_ADVICE, is_unsupported};
+use gms_core::internal::{ReplicaReport, is_unsupported};
 use gms_core::roles::{Failover, Majority};
 use gms_core::transport::CertificateStatus;
 

@@ -7,8 +7,9 @@
 //! the first seat is *personal*: it belongs to a replica instead of an address. So the list of seats
 //! decides which words and advice apply, and not the flag.
 
+use gms_core::diagnosis::Mismatch;
 use gms_core::event::{Reunion, Status};
-use gms_core::internal::{self, Mismatch, ReplicaReport, ReplicaSetup};
+use gms_core::internal::{ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
 use gms_core::view::View;
 
@@ -22,10 +23,10 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
     let Some(view) = status.view.as_deref() else {
         let wanted = ReplicaSetup::voters_of(&status.me)?.into();
         // Outside a view, a replica's `seeds` are the addresses that it asks. Only the quorum has its list.
-        let is_personal = status.quorum.unreachable.iter().any(internal::is_personal);
+        let is_personal = status.quorum.unreachable.iter().any(gms_core::internal::is_personal);
         return is_personal.then_some(Voters { wanted, members: Vec::new(), vacant: 0, spares: 0 });
     };
-    let electorate = internal::electorate(view)?;
+    let electorate = gms_core::internal::electorate(view)?;
     let mut members: Vec<_> = view.holders().flatten().map(|it| it.name.clone()).collect();
     members.sort_unstable();
     let vacant = view.seats() - members.len();
@@ -40,7 +41,9 @@ pub(super) fn may_vote(view: &View, member: &Member) -> bool {
 /// Finds replicas that could restart an old cluster beside one that trusted DNS has started.
 pub(super) fn trust_differs(view: &View) -> Option<Warning> {
     let having = |trusts| {
-        let all = view.records().filter(|it| internal::trusts_dns(it) == Some(trusts) && may_vote(view, it));
+        let all = view
+            .records()
+            .filter(|it| gms_core::internal::trusts_dns(it) == Some(trusts) && may_vote(view, it));
         Some(some(all.map(|it| it.name.clone()))).filter(|names| !names.is_empty())
     };
     let (with, without) = (having(true)?, having(false)?);
@@ -87,7 +90,7 @@ pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warni
 
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.
 pub(super) fn dead_end(report: &ReplicaReport) -> Option<Warning> {
-    let (what, next) = internal::DEAD_END;
+    let (what, next) = gms_core::internal::DEAD_END;
     report.is_dead_end.then(|| Warning::new("join_leads_nowhere", format!("{what}."), next))
 }
 

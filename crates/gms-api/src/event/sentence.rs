@@ -1,6 +1,5 @@
 //! One sentence for each event.
 
-use gms_core::internal;
 use gms_core::roles::label;
 
 use super::kind::EventKind;
@@ -100,11 +99,12 @@ pub fn doubt(cause: &str, reason: &str) -> String {
 fn waiting(seeds: &[SeedReply], why: &str) -> String {
     // In the JSON of a replica, the first entry has its `--join`, shortened after a comma.
     let first = seeds.first().and_then(|it| it.seed.split(',').next());
-    let is_replica = matches!(internal::parse_join(first.as_slice()), Ok(internal::Join::Any(_)));
+    let is_replica =
+        matches!(gms_core::internal::parse_join(first.as_slice()), Ok(gms_core::internal::Join::Any(_)));
     let has_mismatch = seeds.iter().any(|it| it.advice.is_some());
     let shown = if is_replica || has_mismatch { &[] } else { seeds };
     let rows: Vec<_> = shown.iter().map(|it| (&it.seed, &it.answer)).collect();
-    internal::waiting(&rows, why)
+    gms_core::diagnosis::waiting(&rows, why)
 }
 
 /// Words an event that a release before 0.1.11 has stored, which has no advice.

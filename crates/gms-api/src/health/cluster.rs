@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-use gms_core::internal::{FLAPS_WITHIN, Mismatch, OwnSettings, PeerReport};
-pub(crate) use gms_core::internal::{LEAVE_LOOPBACK, on_loopback, open_port};
+pub(crate) use gms_core::diagnosis::{LEAVE_LOOPBACK, on_loopback, open_port};
+use gms_core::diagnosis::{Mismatch, OwnSettings, PeerReport};
+use gms_core::internal::FLAPS_WITHIN;
 use gms_text::argument;
 use jiff::Timestamp;
 

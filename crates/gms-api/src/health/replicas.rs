@@ -6,7 +6,7 @@
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
 //! voters are merely cut off. The core words that advice, so that the log says the same.
 
-use gms_core::internal::{self, ReplicaReport, ReplicaSetup, Wait};
+use gms_core::internal::{ReplicaReport, ReplicaSetup, Wait};
 use gms_core::member::Member;
 use gms_core::seeds::SeedName;
 
@@ -20,7 +20,7 @@ pub(super) const HEALS: &str = "wait, because the replicas heal their cluster; i
 
 /// Whether a seed's name stands for a replica's vote. People never need to see such a name.
 pub fn is_personal_seat(name: &str) -> bool {
-    SeedName::parse(name).is_ok_and(|name| internal::is_personal(&name))
+    SeedName::parse(name).is_ok_and(|name| gms_core::internal::is_personal(&name))
 }
 
 /// Returns the problem of a replica that is joining, or has no majority.

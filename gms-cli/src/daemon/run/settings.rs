@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
-use gms_core::internal::{Advice, Founders, founders};
+use gms_core::diagnosis::Advice;
+use gms_core::internal::{Founders, founders};
 use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 

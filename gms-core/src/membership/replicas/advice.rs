@@ -6,8 +6,8 @@
 
 use std::net::SocketAddr;
 
-use crate::event::causes::mismatch::Mismatch;
-use crate::event::causes::{OwnSettings, Stage, UNRESOLVED_ADVICE};
+use crate::diagnosis::mismatch::Mismatch;
+use crate::diagnosis::{OwnSettings, Stage, UNRESOLVED_ADVICE};
 
 use super::report::{LoopbackName, ReplicaReport, Wait};
 

@@ -6,7 +6,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::config::TimingConflict;
-use crate::event::causes::addresses::named;
+use crate::diagnosis::addresses::named;
 use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
 pub use crate::seeds::BootstrapError;

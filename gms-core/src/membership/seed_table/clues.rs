@@ -7,9 +7,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::diagnosis::lists::Lists;
+use crate::diagnosis::{Advice, Clues};
 use crate::event::SeedAnswer;
-use crate::event::causes::lists::Lists;
-use crate::event::causes::{Advice, Clues};
 use crate::member::Member;
 use crate::message::{ClusterInfo, JoinRefusal};
 use crate::seeds::SeedList;

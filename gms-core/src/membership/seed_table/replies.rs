@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
+use crate::diagnosis::outsider::Reply;
 use crate::event::SeedAnswer;
-use crate::event::causes::outsider::Reply;
 use crate::time::Timestamp;
 
 use super::SeedTable;

@@ -23,8 +23,8 @@ mod own_name;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crate::diagnosis::addresses::{LEAVE_LOOPBACK, on_loopback};
 use crate::engine::seat_guard::wait_for_seed_name;
-use crate::event::causes::addresses::{LEAVE_LOOPBACK, on_loopback};
 use crate::event::{State, StopReason, Warning};
 use crate::io::{Command, Input, Output, Update};
 use crate::runtime::address::advertise;

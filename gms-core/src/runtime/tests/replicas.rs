@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::event::Reunion;
-use crate::internal::{self, Wait};
+use crate::internal::Wait;
 use crate::runtime::state_dir::StateDir;
 use crate::seeds::BootstrapError;
 use crate::{Builder, EventStream, MemberChange, Reunite};
@@ -57,7 +57,7 @@ fn wrong_settings_of_replicas_are_named() {
         (join(&[]).members_only(true), "--members-only is only for replicas"),
         (join(&["any:a"]).members_only(true).durable_schedules(true), "--durable-schedules does not go"),
         (Gms::builder("c".repeat(50)).join(["any:a"]).members_only(true), "at most 49 bytes"),
-        (Gms::builder(internal::members_only_name("c")), "leave that out"),
+        (Gms::builder(crate::internal::members_only_name("c")), "leave that out"),
         (join(&["any:"]), "names no host"),
         (join(&["a", "any:b"]), "follows a fixed seed"),
         (join(&["00000000000000ab.invalid:1"]), "a replica's vote"),
@@ -76,17 +76,17 @@ async fn a_replica_waits_for_its_bootstrap() {
     let error = soon(impatient.joined()).await.unwrap_err().to_string();
     assert!(error.contains("no working cluster at any:10.0.0.9:7790") && !error.contains("seed"), "{error}");
     assert_eq!(impatient.bootstrap().await, Err(BootstrapError::Stopped));
-    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, Some(Wait::NoCluster));
+    assert_eq!(crate::internal::replica_report(&gms).unwrap().waits_for, Some(Wait::NoCluster));
 
     assert_eq!(soon(gms.bootstrap_without(&[])).await, Err(BootstrapError::Silent(vec![addr(9)])));
     let first = soon(gms.bootstrap()).await.unwrap();
     assert_eq!((first.is_new, first.silent), (true, vec![addr(9)]));
     assert!(!soon(gms.bootstrap()).await.unwrap().is_new);
-    assert_eq!(internal::replica_report(&gms).unwrap().waits_for, None);
+    assert_eq!(crate::internal::replica_report(&gms).unwrap().waits_for, None);
 
     let seed = start(&network, 2, Gms::builder("test")).await;
     assert_eq!(seed.bootstrap().await, Err(BootstrapError::FixedSeeds));
-    assert_eq!(internal::replica_report(&seed), None);
+    assert_eq!(crate::internal::replica_report(&seed), None);
 }
 
 #[gms_lab::test]

@@ -7,7 +7,6 @@
 //! A job's *alarm* is the command that reports its failures: `on-failure` or `sendmail`. In a
 //! *lapse*, a host stops the program because its time-limited right to run it was not renewed.
 
-use gms_core::internal;
 use gms_core::roles::{
     Candidacy, Cause, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit, label,
 };
@@ -26,7 +25,7 @@ const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR_HEALTH: &str = "run the --health-cmd there, and repair what it checks";
 /// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
 #[doc(hidden)]
-pub const RUNS_AS: &str = internal::RUNS_AS;
+pub const RUNS_AS: &str = gms_core::internal::RUNS_AS;
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {
@@ -93,7 +92,7 @@ impl Problems {
             JobState::Orphaned => {
                 let last =
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
-                let has_line = job.mark.as_ref().is_some_and(internal::is_from_crontab);
+                let has_line = job.mark.as_ref().is_some_and(gms_core::internal::is_from_crontab);
                 let line = if has_line { " or correct its line" } else { "" };
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),

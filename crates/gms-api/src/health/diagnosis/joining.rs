@@ -2,8 +2,9 @@
 //!
 //! The core decides that, for the log too. Status adds each voter's answer, and takes the problems that follow.
 
+use gms_core::diagnosis::{Advice, Evidence, JoinCause, OwnSettings};
 use gms_core::event::Search;
-use gms_core::internal::{Advice, Evidence, JoinCause, OwnSettings, Wait};
+use gms_core::internal::Wait;
 
 use super::majority::answer;
 use super::{Facts, Grouping, port};

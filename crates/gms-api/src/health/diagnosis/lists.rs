@@ -3,7 +3,7 @@
 //! Every member sees which others have another list, but only each of those knows whether it could found
 //! a cluster with it. One step cures both problems.
 
-use gms_core::internal::CHANGE_VOTERS;
+use gms_core::diagnosis::CHANGE_VOTERS;
 
 use super::{Facts, Grouping};
 use crate::values::some;

@@ -9,8 +9,9 @@
 
 use std::net::SocketAddr;
 
+use gms_core::diagnosis::Mismatch;
 use gms_core::event::SeedAnswer;
-use gms_core::internal::{Mismatch, ReplicaSetup, Wait, bootstrap_advice, is_one_host};
+use gms_core::internal::{ReplicaSetup, Wait, bootstrap_advice, is_one_host};
 
 use super::{Facts, Grouping, Words, hosts, port};
 use crate::health::{cluster, replicas};

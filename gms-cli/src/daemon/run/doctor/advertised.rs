@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use gms_core::internal::{AdvertiseHint, Outsider, Reply};
+use gms_core::diagnosis::{AdvertiseHint, Outsider, Reply};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::transport::SendFailure;
 

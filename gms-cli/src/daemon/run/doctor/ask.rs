@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use gms_core::internal::{self, Join};
+use gms_core::internal::Join;
 use gms_core::member::MemberId;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
@@ -97,8 +97,8 @@ enum Way {
 impl Question {
     /// A question about this cluster. Malformed seeds were refused with the flags.
     pub(super) fn new(cluster: &str, join: &[String]) -> Result<Self, SeedError> {
-        let seeds = match internal::parse_join(join) {
-            Ok(Join::Any(_)) => internal::automatic_seeds(),
+        let seeds = match gms_core::internal::parse_join(join) {
+            Ok(Join::Any(_)) => gms_core::internal::automatic_seeds(),
             _ => SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?,
         };
         let mut id = [0; 16];
@@ -152,7 +152,7 @@ impl Question {
 
 /// Whether this is a list of replicas, which choose their own voters.
 pub(super) fn is_automatic(list: &SeedList) -> bool {
-    internal::mode(list) != internal::Mode::Fixed
+    gms_core::internal::mode(list) != gms_core::internal::Mode::Fixed
 }
 
 /// The current time, with its low bits replaced by the tag.

@@ -5,8 +5,8 @@
 
 use std::net::SocketAddr;
 
+use gms_core::diagnosis::{Advice, JoinCause, OwnSettings};
 use gms_core::event::JoinRefusal;
-use gms_core::internal::{Advice, JoinCause, OwnSettings};
 use gms_core::member::Member;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;

@@ -2,7 +2,7 @@
 //!
 //! Which list is right follows only from all answers together, so no single seed's finding can say it.
 
-use gms_core::internal::{Lists, Mismatch};
+use gms_core::diagnosis::{Lists, Mismatch};
 use gms_core::seeds::SeedList;
 
 use super::ask::{Heard, Question};

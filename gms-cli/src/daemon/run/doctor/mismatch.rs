@@ -1,7 +1,7 @@
 //! `gms doctor`: names the setting in which a process that it has asked differs, in the member's own words.
 
+use gms_core::diagnosis::{Mismatch, OwnSettings};
 use gms_core::event::SeedAnswer;
-use gms_core::internal::{Mismatch, OwnSettings};
 use gms_core::transport::SendFailure;
 
 use super::ask::{Heard, Question, is_automatic};

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::OptionFuture;
 use gms_core::config::Timing;
-use gms_core::internal::Advice;
+use gms_core::diagnosis::Advice;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::Transport;

@@ -8,9 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gms_core::internal::{
-    self, Join, LoopbackName, Origin, ReplicaSetup, UNRESOLVED_ADVICE, bootstrap_advice,
-};
+use gms_core::diagnosis::UNRESOLVED_ADVICE;
+use gms_core::internal::{Join, LoopbackName, Origin, ReplicaSetup, bootstrap_advice};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::view::View;
 
@@ -26,7 +25,7 @@ const ASKED_MAX: usize = 16;
 
 /// Returns the names of `--join any:`, or `None` for fixed seeds.
 pub(super) fn hosts(args: &RunArgs) -> Option<Vec<String>> {
-    let Ok(Join::Any(hosts)) = internal::parse_join(&args.join) else { return None };
+    let Ok(Join::Any(hosts)) = gms_core::internal::parse_join(&args.join) else { return None };
     Some(hosts.iter().map(ToString::to_string).collect())
 }
 
@@ -91,7 +90,7 @@ pub(super) fn judge(
     // All replicas that may vote must agree on --trust-dns. One with `--voters 0` never votes.
     let mut others =
         view.iter().flat_map(|view| view.records()).filter(|it| ReplicaSetup::voters_of(it) > Some(0));
-    if let Some(other) = others.find(|it| internal::trusts_dns(it) != Some(trusts_dns))
+    if let Some(other) = others.find(|it| gms_core::internal::trusts_dns(it) != Some(trusts_dns))
         && args.member.voters != Some(0)
     {
         let what = format!("--trust-dns differs between {} and this replica", other.name);
@@ -106,7 +105,7 @@ fn are_all_silent(heard: &[Heard]) -> bool {
 
 /// Finds a name that hides the other hosts. The first replica of a cluster can do without them.
 fn loopback_name(args: &RunArgs, listed: &[Seed]) -> Option<Finding> {
-    let Ok(Join::Any(hosts)) = internal::parse_join(&args.join) else { return None };
+    let Ok(Join::Any(hosts)) = gms_core::internal::parse_join(&args.join) else { return None };
     let name = LoopbackName::find(&hosts, &Vec::from_iter(listed.iter().flat_map(|it| it.found.clone())))?;
     Some(Finding::new(Grade::Warning, ABOUT, name.to_string(), name.advice()))
 }
@@ -141,7 +140,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
     } else {
         let bootstrap =
             bootstrap_advice(args.member.voters != Some(0), heard.iter().any(|it| it.info.is_none()));
-        let first = if infos().any(|info| internal::origin(&info.seeds) == Origin::Cluster) {
+        let first = if infos().any(|info| gms_core::internal::origin(&info.seeds) == Origin::Cluster) {
             "bring back the missing voters (see gms status); or"
         } else {
             "when the replicas are up,"

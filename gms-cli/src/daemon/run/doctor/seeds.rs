@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use gms_core::Token;
+use gms_core::diagnosis::{Advice, Clues, Evidence, JoinCause, Mismatch, OwnSettings, first_start_step};
 use gms_core::event::{Search, SeedAnswer};
-use gms_core::internal::{Advice, Clues, Evidence, JoinCause, Mismatch, OwnSettings, first_start_step};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::SendFailure;

@@ -12,8 +12,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::causes::addresses::AdvertiseHint;
-use crate::event::causes::outsider::Outsider;
+use crate::diagnosis::addresses::AdvertiseHint;
+use crate::diagnosis::outsider::Outsider;
 use crate::event::{Event, JoinRefusal};
 use crate::io::Input;
 use crate::member::canonical;

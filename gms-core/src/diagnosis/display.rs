@@ -5,11 +5,12 @@
 
 use std::fmt::{self, Write as _};
 
+use super::explain::advice;
+use crate::event::{Event, ExclusionCause, QuorumReport, Subject, ViewChange};
 use crate::evidence::{Verdict, rounded};
 use crate::model::roles::label::{is_mark, label};
 
-use super::causes::{OwnSettings, lines};
-use super::{Event, ExclusionCause, QuorumReport, Subject, ViewChange, advice};
+use super::{OwnSettings, lines};
 
 /// The longest list of members that is printed by name.
 const NAMED_MAX: usize = 10;

@@ -131,10 +131,9 @@ impl Mismatch {
     }
 }
 
-pub(crate) const IP_VERSION_STEP: &str = "give this host an address and a route of that version, or start all members \
+const IP_VERSION_STEP: &str = "give this host an address and a route of that version, or start all members \
      with --bind [::]:PORT and an --advertise address of a version that all hosts have";
-pub(crate) const MTU_STEP: &str =
-    "raise the path's MTU to 1280 or more, or use --transport udp on all members";
+const MTU_STEP: &str = "raise the path's MTU to 1280 or more, or use --transport udp on all members";
 
 impl Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -161,6 +160,18 @@ impl Display for Mismatch {
                 f.write_str("lists fixed voters, and this member is a replica")
             }
             Self::List(list) => write!(f, "lists other voters: {list}"),
+        }
+    }
+}
+
+impl Misfit {
+    /// What an operator can do if the network is the cause. `None` if a setting is.
+    #[doc(hidden)]
+    pub const fn network_advice(self) -> Option<&'static str> {
+        match self {
+            Self::Family => Some(IP_VERSION_STEP),
+            Self::Mtu => Some(MTU_STEP),
+            Self::Transport | Self::Cluster | Self::Certificate | Self::Key | Self::User => None,
         }
     }
 }

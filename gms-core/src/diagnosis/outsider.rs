@@ -8,7 +8,7 @@
 
 use std::net::SocketAddr;
 
-use crate::event::causes::addresses::{AdvertiseHint, open_port};
+use crate::diagnosis::addresses::{AdvertiseHint, open_port};
 use crate::member::canonical;
 use crate::message::ClusterInfo;
 use crate::seeds::{SeedName, quorum};

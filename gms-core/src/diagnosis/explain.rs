@@ -1,15 +1,13 @@
 //! The words for a seed's answer, a failed join and a stop.
 //!
-//! A joiner polls the *seeds*, the addresses in `--join`. The module `causes` turns their answers into advice.
+//! A joiner polls the *seeds*, the addresses in `--join`. [`JoinCause`] turns their answers into advice.
 
 use std::fmt;
 use std::time::Duration;
 
-use super::causes::search::Search;
-use super::causes::{Clues, Evidence, JoinCause, OwnSettings};
+use super::{Clues, Evidence, JoinCause, OwnSettings};
+use crate::event::{JoinFailure, Search, SeedAnswer, SharedSeedName, StopReason};
 use crate::seeds::personal::REPLICAS_JOIN;
-
-use super::{JoinFailure, SeedAnswer, SharedSeedName, StopReason};
 
 impl fmt::Display for SeedAnswer {
     /// Writes the text that follows the seed's name, as in `10.0.0.1:7790 refused the connection`.

@@ -14,38 +14,48 @@
 //!
 //! | part | recognises |
 //! | --- | --- |
-//! | [`addresses`] | a member on loopback, and a wrong port in `--join` |
-//! | [`founding`] | nothing: it words what a new list waits for |
-//! | [`mismatch`] | the setting in which another process differs |
-//! | [`lists`] | which of two `--join` lists is right |
+//! | `addresses` | a member on loopback, and a wrong port in `--join` |
+//! | `founding` | nothing: it words what a new list waits for |
+//! | `mismatch` | the setting in which another process differs |
+//! | `lists` | which of two `--join` lists is right |
 //! | `outsider` | an advertised address behind NAT. That looks like a firewall, so its hint goes before a cause's step |
-//! | [`refusals`] | nothing: it words what the cluster has said |
+//! | `refusals` | nothing: it words what the cluster has said |
 //!
 //! A *replica* has `--join any:`. If it finds no working cluster, the rules for starting one say what it waits
 //! for. That is protocol, so `membership/replicas/founding.rs` decides it, and `advice.rs` beside it has the words.
 
 pub(crate) mod addresses;
+mod display;
+mod explain;
 pub(crate) mod founding;
 pub(crate) mod lines;
 pub(crate) mod lists;
 pub(crate) mod mismatch;
 #[cfg(feature = "runtime")]
 pub(crate) mod outsider;
+mod peer_report;
 mod refusals;
-pub(crate) mod search;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 use std::net::SocketAddr;
 
-use crate::event::{JoinRefusal, SeedAnswer};
+use crate::event::{JoinRefusal, Search, SeedAnswer};
 use crate::seeds::founders::Founders;
 use crate::seeds::{AnyOf, SeedName, quorum};
 
-use addresses::{LEAVE_LOOPBACK, WrongPort, named, on_loopback, open_port};
-use mismatch::Mismatch;
-use search::Search;
+use addresses::named;
+
+pub use addresses::{AdvertiseHint, LEAVE_LOOPBACK, WrongPort, on_loopback, open_port, silence};
+pub use explain::advice;
+pub use founding::first_start_step;
+pub use lines::{is_outdated, misfit, waiting};
+pub use lists::{CHANGE_VOTERS, Lists};
+pub use mismatch::Mismatch;
+#[cfg(feature = "runtime")]
+pub use outsider::{Outsider, Reply};
+pub use peer_report::PeerReport;
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
 pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";
@@ -332,7 +342,7 @@ impl JoinCause {
             Self::TooFewVoters { up, of, is_first_start: true, absence, absent } => {
                 let Advice { what, next } = absence.advice(absent);
                 let what = format!("{up} of {of} voters are up, and a first start needs all; {what}");
-                Advice::new(what, founding::first_start_step(&next))
+                Advice::new(what, first_start_step(&next))
             }
             Self::TooFewVoters { up, of, absence, absent, .. } => {
                 let Advice { what, next } = absence.advice(absent);
