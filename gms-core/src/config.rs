@@ -395,7 +395,7 @@ pub enum ConfigError {
 }
 
 /// Returns the configured name of a members-only cluster, or `None` for any other cluster's name.
-pub(crate) fn plain_name(name: &str) -> Option<&str> {
+pub fn plain_name(name: &str) -> Option<&str> {
     name.strip_suffix(MEMBERS_ONLY_SUFFIX)
 }
 

@@ -168,13 +168,18 @@ impl Member {
     }
 
     /// Whether the member runs a release that is too old to share a cluster with this build.
-    pub(crate) fn is_unsupported(&self) -> bool {
+    pub fn is_unsupported(&self) -> bool {
         container::is_unsupported(&self.extensions, &self.build)
     }
 
     /// Whether the member has flapped recently, so that no steady owner should hand a role over to it.
-    pub(crate) fn is_damped(&self) -> bool {
+    pub fn is_damped(&self) -> bool {
         container::is_damped(&self.extensions)
+    }
+
+    /// Whether a replica has `--trust-dns`. Returns `None` for a member that is no replica.
+    pub fn trusts_dns(&self) -> Option<bool> {
+        Some(self.replica()?.trusts_dns)
     }
 
     /// Whether a damped member may take a role from this owner. If a whole rack flaps, the first one back

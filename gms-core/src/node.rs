@@ -417,7 +417,7 @@ impl Node {
     }
 
     /// Whether the next incarnation would know that the list of voters has worked.
-    pub(crate) fn has_proven_list(&self) -> bool {
+    pub fn has_proven_list(&self) -> bool {
         match &self.phase {
             Phase::InView(member) => member.past().seeds.is_some_and(|list| list.is_decided()),
             Phase::Joining(_) | Phase::Stopped(..) => self.seeds().is_decided(),
@@ -644,7 +644,7 @@ impl Node {
     }
 
     /// Returns the names that are not polled, but need resolving so that lists can be compared.
-    pub(crate) fn unpolled_names(&self) -> impl Iterator<Item = &SeedName> {
+    pub fn unpolled_names(&self) -> impl Iterator<Item = &SeedName> {
         self.seed_table().into_iter().flat_map(SeedTable::unpolled_names)
     }
 

@@ -195,7 +195,7 @@ impl SeedList {
 
     /// Returns a copy stamped with the token of the view that decided it.
     #[must_use]
-    pub(crate) fn decided_by(&self, stamp: Token) -> Self {
+    pub fn decided_by(&self, stamp: Token) -> Self {
         Self { stamp, ..self.clone() }
     }
 

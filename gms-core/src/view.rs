@@ -341,10 +341,7 @@ impl View {
     }
 
     /// Returns the records that may differ in `other`, oldest first. Some may be equal.
-    pub(crate) fn records_apart_from<'a>(
-        &'a self,
-        other: &'a Self,
-    ) -> impl Iterator<Item = &'a Member> + Clone {
+    pub fn records_apart_from<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Member> + Clone {
         self.members.apart_from(&other.members).map(|row| &*row.member)
     }
 

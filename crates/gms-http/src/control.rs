@@ -157,7 +157,7 @@ impl Control for Gms {
     }
 
     async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
-        gms_core::internal::pool_status(self, service).await
+        Self::pool_status(self, service).await
     }
 
     async fn warnings(&self) -> Result<Vec<Warning>, CommandError> {
@@ -177,11 +177,11 @@ impl Control for Gms {
     }
 
     fn watch_leavers(&self) -> Option<gms_core::MemberStream> {
-        Some(gms_core::internal::watch_leavers(self))
+        Some(Self::watch_members(self).keep_last().with_leavers())
     }
 
     fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
-        gms_core::internal::choose_serving(self, view, tags, listed)
+        Self::choose_serving(self, view, tags, listed)
     }
 
     fn stats(&self) -> Stats {
@@ -189,31 +189,31 @@ impl Control for Gms {
     }
 
     fn delays(&self) -> Option<Delays> {
-        gms_core::internal::delays(self)
+        Self::delays(self)
     }
 
     fn replica_report(&self) -> Option<ReplicaReport> {
-        gms_core::internal::replica_report(self)
+        Self::replica_report(self)
     }
 
     fn is_members_only(&self) -> bool {
-        gms_core::internal::is_members_only(self)
+        Self::is_members_only(self)
     }
 
     fn transport_name(&self) -> Option<&'static str> {
-        Some(gms_core::internal::transport_name(self))
+        Some(Self::transport_name(self))
     }
 
     fn rejoin_wait(&self) -> Option<Duration> {
-        gms_core::internal::rejoin_wait(self)
+        Self::rejoin_wait(self)
     }
 
     fn member_list(&self) -> MemberList {
-        gms_core::internal::member_list(self)
+        Self::member_list(self)
     }
 
     fn peer_report(&self) -> PeerReport {
-        gms_core::internal::peer_report(self)
+        Self::peer_report(self)
     }
 
     fn note_follower(&self) {
@@ -257,7 +257,7 @@ impl Control for Gms {
     }
 
     async fn order_bootstrap(&self, request: OrderRequest) -> Result<BootstrapProgress, BootstrapError> {
-        gms_core::internal::order_bootstrap(self, request).await
+        Self::order_bootstrap(self, request).await
     }
 
     async fn change_tags(
@@ -285,7 +285,7 @@ impl Control for Gms {
     }
 
     async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
-        gms_core::internal::order_drain(self, service, drains).await
+        Self::order_drain(self, service, drains).await
     }
 
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {

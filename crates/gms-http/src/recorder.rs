@@ -16,7 +16,7 @@ use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::diagnosis::JoinCause;
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::{Mode, mode};
+use gms_core::internal::Mode;
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;
@@ -147,7 +147,7 @@ impl Recorder {
 
     /// Replaces the advice on a join that fails. The member knows more than its event, such as its own settings.
     fn add_cause(&self, event: &Core, kind: &mut EventKind) {
-        let own = gms_core::internal::own_settings(&self.gms);
+        let own = self.gms.own_settings();
         match (event, kind) {
             (Core::SeedMisfit { seed, answer }, EventKind::SeedMisfit(row)) => {
                 row.advice = Some(gms_core::diagnosis::misfit(seed, answer, &own));
@@ -157,12 +157,11 @@ impl Recorder {
                 EventKind::Waiting { seeds, refusal: text, advice, routine, .. },
             ) => {
                 *seeds = convert::seed_replies(search, &own);
-                let peers = gms_core::internal::peer_report(&self.gms);
+                let peers = self.gms.peer_report();
                 if peers.clues.is_udp_blocked || peers.advertise_hint.is_some() {
                     *routine = None;
                 }
-                let Some((cause, why)) = gms_core::internal::why_outside(&self.gms, search, refusal.as_ref())
-                else {
+                let Some((cause, why)) = self.gms.why_outside(search, refusal.as_ref()) else {
                     return;
                 };
                 // The sentence shows a refusal in place of the advice.
@@ -217,7 +216,7 @@ impl Recorder {
         events: EventStream,
         http: Option<SocketAddr>,
     ) -> std::io::Result<(oneshot::Sender<()>, JoinHandle<()>)> {
-        let mut events = gms_core::internal::peek_quiet_events(events);
+        let mut events = events.peek_quiet();
         let (stop_on_drop, mut stopped) = oneshot::channel();
         let mut start = Some(clock::wall());
         let answer = self.runs.answer(&self.gms);
@@ -246,7 +245,7 @@ impl Recorder {
 /// clusters, but the API's events go by names, so such a member is not gone.
 fn has_followed(name: &str, former: &View, view: &View) -> bool {
     let [old, new] = [former, view].map(|view| view.by_name(name).map(|it| it.endpoint.addr));
-    mode(view.seeds()) == Mode::Automatic && new.is_some() && old == new
+    view.seeds().mode() == Mode::Automatic && new.is_some() && old == new
 }
 
 /// Measures the load on this process and its machine.

@@ -478,7 +478,7 @@ async fn only_lists_and_their_watchers_are_followers() {
             let mut stream = TcpStream::connect(server.local_addr()).unwrap();
             write!(stream, "GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
             stream.read_exact(&mut [0]).unwrap();
-            assert_eq!(gms_core::internal::is_followed(&gms), path == list, "{path}");
+            assert_eq!(gms.is_followed(), path == list, "{path}");
         }
     }
 }
@@ -489,9 +489,9 @@ async fn a_client_follows_only_with_its_member_watch() {
     let client = gms_api::client::Client::from(server.local_addr());
     gms_api::internal::ChangeSignal::default().wait(&client).await;
     gms_api::internal::peek_view(&client).await.unwrap();
-    assert!(!gms_core::internal::is_followed(&gms));
+    assert!(!gms.is_followed());
     let _ = client.watch_members().next().await;
-    assert!(gms_core::internal::is_followed(&gms));
+    assert!(gms.is_followed());
 }
 
 async fn real_member() -> (gms_core::Gms, Server) {

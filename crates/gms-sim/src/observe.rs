@@ -9,7 +9,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::internal::is_personal;
 use gms_core::member::ShortId;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::trace::StepKind;
@@ -90,7 +89,7 @@ impl<'a> Look<'a> {
     /// The hosts of a list's voters. A personal seat has none once another replica has its host.
     pub(crate) fn hosts_of(self, list: &'a SeedList) -> impl Iterator<Item = Host> {
         list.names().iter().filter_map(move |name: &SeedName| {
-            if !is_personal(name) {
+            if !name.is_personal() {
                 return Some(seed_host(name));
             }
             let last =

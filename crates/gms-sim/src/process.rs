@@ -250,7 +250,7 @@ impl Process {
             (self.engine.warnings(self.clock.local(now)), self.clock.unix_us(now) / 1_000);
         let mut local =
             LocalState::new(&self.engine.setup().config.cluster_name, self.status(now), warnings, now_ms);
-        local.peers = gms_core::internal::peer_report_of(&self.engine);
+        local.peers = self.engine.node().peer_report();
         local
     }
 

@@ -123,7 +123,7 @@ impl<'a> Stage<'a> {
         config.seeds = cast::seeds(seats);
         // Some peers are always in a cluster, so only a list that has worked can found one.
         if how % 4 == 1 {
-            config.seeds = gms_core::internal::decided_by(&config.seeds, gms_core::Token(1));
+            config.seeds = config.seeds.decided_by(gms_core::Token(1));
         }
         config.join_timeout = (options & 2 != 0).then_some(t * 4);
         config.take_turns = options & 4 == 0;

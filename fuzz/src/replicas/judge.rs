@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use gms_core::engine::Engine;
-use gms_core::internal::{Mode, Origin, mode, origin};
+use gms_core::internal::{Mode, Origin};
 use gms_core::member::MemberId;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::SeedList;
@@ -28,7 +28,7 @@ impl Judge {
     /// A roll call takes such a response for a promise to use no older list, even after a restart.
     pub fn responds(&mut self, engine: &Engine, info: &ClusterInfo) {
         let list = &info.seeds;
-        if info.membership.is_some() || mode(list) == Mode::Fixed || origin(list) == Origin::Settings {
+        if info.membership.is_some() || list.mode() == Mode::Fixed || list.origin() == Origin::Settings {
             return;
         }
         assert!(
@@ -44,7 +44,7 @@ impl Judge {
     pub fn look(&self, now: Timestamp, engine: &Engine, reached: &mut BTreeSet<String>) {
         let (node, report) = (engine.node(), engine.replica_report(now).expect("it is a replica"));
         let (list, setup) = (node.seeds(), engine.setup().replica.as_ref().expect("it is a replica"));
-        if node.view().is_none() && origin(list) == Origin::Call && !self.heard.contains(list) {
+        if node.view().is_none() && list.origin() == Origin::Call && !self.heard.contains(list) {
             assert!(self.was_ordered || setup.trust_dns.is_some(), "it calls though nobody vouches");
             assert!(setup.voters > 0, "it calls though it never votes");
             assert!(list.seat(&setup.seat).is_none(), "it could resume from its own call");
@@ -62,7 +62,7 @@ impl Judge {
         self.heard.push(list.clone());
         reached.insert(match self.voters.replace(list.clone()) {
             _ if view.number() == 1 => if list.len() == 1 { "founds" } else { "resumes" }.into(),
-            Some(last) if mode(&last) != mode(list) => format!("becomes:{:?}", mode(list)),
+            Some(last) if last.mode() != list.mode() => format!("becomes:{:?}", list.mode()),
             Some(last) if last.len() < list.len() => "adds-voter".into(),
             Some(last) if last.len() > list.len() => "drops-voter".into(),
             _ => return,

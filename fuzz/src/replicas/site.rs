@@ -9,7 +9,7 @@ use gms_core::config::Config;
 use gms_core::engine::{Engine, Input, Memo, Output, Setup, Target, Update};
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
-use gms_core::internal::{BootstrapProgress, ReplicaSetup, automatic_seeds, personal_seat};
+use gms_core::internal::{BootstrapProgress, ReplicaSetup};
 use gms_core::member::{Endpoint, MemberId};
 use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::Message;
@@ -51,7 +51,7 @@ fn target(set: u8) -> Target {
     let addresses: Vec<_> = hosts_in(set).filter_map(named).collect();
     let fixed = SeedList::new(addresses.iter().map(|(name, _)| name.clone())).expect("few hosts");
     Target {
-        seeds: if fixed.is_empty() { automatic_seeds() } else { fixed },
+        seeds: if fixed.is_empty() { SeedList::placeholder() } else { fixed },
         addresses,
         confirmed: Vec::new(),
     }
@@ -104,7 +104,7 @@ impl Site {
         let (id, random) = self.fresh();
         let mut setup = Setup::new(Config::new("fuzz"), Endpoint::single(address(host)));
         (setup.config.timing.member_timeout, setup.config.join_timeout) = (Some(T), None);
-        let (mut seat, disk) = (personal_seat(random), &mut self.disks[host]);
+        let (mut seat, disk) = (SeedName::personal(random), &mut self.disks[host]);
         if options & HAS_DISK != 0 {
             seat = disk.seat.get_or_insert(seat).clone();
             (setup.stores_seeds, setup.durable_schedules) = (true, options & 16 != 0);

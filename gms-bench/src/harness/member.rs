@@ -107,7 +107,7 @@ async fn follow(args: &MemberArgs, transport: Factory) -> Result<(), Box<dyn std
     }
     if args.warnings {
         // Following the member list instead would make this member poll its peers.
-        events = gms_core::internal::peek_quiet_events(events);
+        events = events.peek_quiet();
     }
     while let Some(event) = events.next().await {
         match event {

@@ -144,7 +144,7 @@ fn what_next(seeds: &Seeds, has_replicas: bool) -> String {
 
 /// Whether the seed's name is a replica's random one, which means nothing to people.
 fn is_vote_of_replica(seed: &Seed) -> bool {
-    SeedName::parse(&seed.name).is_ok_and(|name| gms_core::internal::is_personal(&name))
+    SeedName::parse(&seed.name).is_ok_and(|name| name.is_personal())
 }
 
 fn votes_of_replicas(seeds: &Seeds) -> usize {

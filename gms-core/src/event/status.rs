@@ -107,6 +107,13 @@ pub struct SeedRow {
     pub answer: SeedAnswer,
 }
 
+impl SeedRow {
+    /// Returns the name by which warnings call this seat: a personal one by the member that holds it.
+    pub fn shown_name(&self) -> SeedName {
+        self.name.shown(self.member.as_deref())
+    }
+}
+
 /// A member's own account of itself and its cluster.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Status {

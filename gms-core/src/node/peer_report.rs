@@ -6,7 +6,8 @@ use crate::facts::contacts::Record;
 use super::{Node, Phase};
 
 impl Node {
-    pub(crate) fn peer_report(&self) -> PeerReport {
+    /// Returns what this member knows of its peers.
+    pub fn peer_report(&self) -> PeerReport {
         let clues = self.clues();
         let Phase::InView(member) = &self.phase else { return PeerReport { clues, ..PeerReport::default() } };
         let facts = &member.facts;

@@ -1,11 +1,19 @@
 //! Passes what the node knows to the [roster](crate::followers::roster), which decides what followers see.
 
+use std::sync::Arc;
+
 use crate::event::Event;
+use crate::followers::Shown;
 use crate::io::{Input, Output};
 
 use super::{Node, Phase};
 
 impl Node {
+    /// Returns what this member shows its followers.
+    pub const fn shown(&self) -> &Arc<Shown> {
+        &self.roster.shown
+    }
+
     /// Updates the roster. Call it before draining the outputs, whose events say why members went.
     pub(crate) fn update_roster(&mut self) {
         let Phase::InView(member) = &self.phase else { return };

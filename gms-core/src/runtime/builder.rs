@@ -137,7 +137,8 @@ impl Builder {
         self.join(seeds.into_iter().map(|seed| seed.to_string()))
     }
 
-    pub(crate) fn state_home(mut self, folder: PathBuf) -> Self {
+    /// Lets a member without a state directory keep its state below `folder`, if that is possible.
+    pub fn state_home(mut self, folder: PathBuf) -> Self {
         self.state_home = Some(folder);
         self
     }
@@ -304,8 +305,12 @@ impl Builder {
         self.in_state_dir(state_dir::read).map(Option::flatten)
     }
 
-    /// Returns who must take part in founding a cluster, by the settings and the disk of a member bound to `bound`.
-    pub(crate) fn founders(&self, bound: SocketAddr) -> Result<Founders, Advice> {
+    /// Returns who must take part in founding a cluster, by the settings and the disk of a voter bound to `bound`.
+    ///
+    /// # Errors
+    ///
+    /// Says what to do if its list is too short to found one.
+    pub fn founders(&self, bound: SocketAddr) -> Result<Founders, Advice> {
         if !matches!(self.stored_seeds(), Ok(None)) {
             return Ok(Founders::Majority);
         }
@@ -372,7 +377,8 @@ impl Builder {
         self
     }
 
-    pub(crate) fn advertise_name(mut self, name: HostName) -> Self {
+    /// Advertises the address of a host name, and follows it. Set no other address to advertise.
+    pub fn advertise_name(mut self, name: HostName) -> Self {
         self.host_name = Some(name);
         self
     }

@@ -561,7 +561,7 @@ impl Driver {
     }
 
     fn list_members(&self, published: &Published) {
-        let shown = &self.engine.node().roster.shown;
+        let shown = self.engine.node().shown();
         self.members.send_if_modified(|list| {
             list.take(clock::now(), published.view.as_ref(), published.state, shown)
         });

@@ -142,7 +142,8 @@ impl Gms {
         self.peek_quiet_members()
     }
 
-    pub(crate) fn is_followed(&self) -> bool {
+    /// Whether anyone follows or polls this member's list.
+    pub fn is_followed(&self) -> bool {
         self.inner.shared.followers.exist(crate::clock::now())
     }
 
@@ -191,7 +192,8 @@ impl Gms {
         if self.is_members_only() { published.state == State::Member } else { published.has_lease() }
     }
 
-    pub(crate) fn is_members_only(&self) -> bool {
+    /// Whether this member runs with `--members-only`.
+    pub fn is_members_only(&self) -> bool {
         self.inner.shared.members_only
     }
 
@@ -241,7 +243,12 @@ impl Gms {
         self.inner.requests.request(|reply| Request::Status { service: None, reply }).await
     }
 
-    pub(crate) async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
+    /// Returns the status with rows only for this member and those that have `service`.
+    ///
+    /// # Errors
+    ///
+    /// The member has stopped.
+    pub async fn pool_status(&self, service: String) -> Result<Status, CommandError> {
         self.inner.requests.request(|reply| Request::Status { service: Some(service), reply }).await
     }
 
@@ -459,16 +466,17 @@ impl Gms {
     }
 
     /// Returns the worst delays of the last day, or `None` until the member has had a lease.
-    pub(crate) fn delays(&self) -> Option<Delays> {
+    pub fn delays(&self) -> Option<Delays> {
         self.inner.shared.counters.delays().worst(crate::clock::now())
     }
 
     /// Returns the name of the member's transport, such as `udp`.
-    pub(crate) fn transport_name(&self) -> &'static str {
+    pub fn transport_name(&self) -> &'static str {
         self.inner.shared.transport.name()
     }
 
-    pub(crate) fn rejoin_wait(&self) -> Option<Duration> {
+    /// Returns how much longer a removed member waits before it rejoins.
+    pub fn rejoin_wait(&self) -> Option<Duration> {
         self.inner.shared.published().rejoin_at.map(|at| at.since(crate::clock::now()))
     }
 

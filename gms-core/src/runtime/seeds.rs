@@ -72,7 +72,8 @@ impl Gms {
             .await
     }
 
-    pub(crate) async fn order_bootstrap(
+    /// Gives or renews an operator's order to found a cluster, and says how far it has come.
+    pub async fn order_bootstrap(
         &self,
         mut request: OrderRequest,
     ) -> Result<BootstrapProgress, BootstrapError> {
@@ -96,7 +97,8 @@ impl Gms {
         }
     }
 
-    pub(crate) fn replica_report(&self) -> Option<ReplicaReport> {
+    /// Returns what a replica waits for or has noticed, or `None` for any other member.
+    pub fn replica_report(&self) -> Option<ReplicaReport> {
         self.parts().0.replica_report.load().as_deref().cloned()
     }
 

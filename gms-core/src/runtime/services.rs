@@ -41,11 +41,12 @@ impl Gms {
         self.call_services(ServiceCall::Report { name: name.into(), passes }).await
     }
 
-    pub(crate) async fn order_drain(
-        &self,
-        service: Option<String>,
-        drains: bool,
-    ) -> Result<(), CommandError> {
+    /// Starts or ends an operator's drain of this member, or of one of its services. It outlasts a crash.
+    ///
+    /// # Errors
+    ///
+    /// The member has no such service, or can't make requests now.
+    pub async fn order_drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
         let (stored, is_stored) = oneshot::channel();
         self.call_services(ServiceCall::Drain { service, drains, stored }).await?;
         // The operator's next step may be what kills this member.

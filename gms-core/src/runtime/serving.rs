@@ -213,12 +213,8 @@ impl Gms {
         self.change_tags(vec![verdict], vec![UNCHECKED_TAG.into()]).await.map(drop)
     }
 
-    pub(crate) fn choose_serving(
-        &self,
-        view: Arc<View>,
-        tags: &[(String, String)],
-        listed: &[u32],
-    ) -> Choice {
+    /// Returns which members of `view` with these tags serve. `listed` has the keys of the follower's last list.
+    pub fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
         let mut known = self.member_list();
         // The caller's view may be a step ahead of the published one, or behind it.
         known.note_services(clock::now(), view);
@@ -228,7 +224,8 @@ impl Gms {
         choice
     }
 
-    pub(crate) fn peer_report(&self) -> PeerReport {
+    /// Returns what this member knew of its peers when it was last asked for its status.
+    pub fn peer_report(&self) -> PeerReport {
         let shared = self.parts().0;
         PeerReport {
             advertise_hint: shared.advertise_hint(),
@@ -236,23 +233,23 @@ impl Gms {
         }
     }
 
-    pub(crate) fn own_settings(&self) -> OwnSettings {
+    /// Returns the settings with which this member compares other processes' answers.
+    pub fn own_settings(&self) -> OwnSettings {
         self.parts().0.own_settings()
     }
 
-    pub(crate) fn why_outside(
-        &self,
-        search: &Search,
-        refusal: Option<&JoinRefusal>,
-    ) -> Option<(JoinCause, String)> {
+    /// Explains this member's event `Waiting`, unless it is a replica that logs its wait by itself.
+    pub fn why_outside(&self, search: &Search, refusal: Option<&JoinRefusal>) -> Option<(JoinCause, String)> {
         self.parts().0.why_outside(search, refusal)
     }
 
-    pub(crate) fn was_held_for(&self, joiner: &Member) -> bool {
+    /// Whether followers kept an earlier incarnation of `joiner` in service until it came.
+    pub fn was_held_for(&self, joiner: &Member) -> bool {
         self.parts().0.members.borrow().ledger.as_ref().is_some_and(|it| it.was_held_for(joiner))
     }
 
-    pub(crate) fn member_list(&self) -> MemberList {
+    /// Returns this member's list, without counting as a follower of it.
+    pub fn member_list(&self) -> MemberList {
         self.parts().0.members.borrow().clone()
     }
 }

@@ -62,7 +62,7 @@ impl SeedName {
 
     /// Returns the personal seat with this random number.
     //= docs/protocol.md#rp-1
-    pub(crate) fn personal(random: u64) -> Self {
+    pub fn personal(random: u64) -> Self {
         Self(format!("{:016x}{SUFFIX}", random.max(1)))
     }
 
@@ -80,14 +80,14 @@ impl SeedName {
     }
 
     /// Whether this is a personal seat or its placeholder, and so leads to no host.
-    pub(crate) fn is_personal(&self) -> bool {
+    pub fn is_personal(&self) -> bool {
         self.kind() != Seat::Fixed
     }
 }
 
 impl SeedList {
     /// Returns the list of a replica that knows no cluster. It can't have a majority.
-    pub(crate) fn placeholder() -> Self {
+    pub fn placeholder() -> Self {
         Self::only(SeedName::nobody())
     }
 
@@ -108,12 +108,13 @@ impl SeedList {
     /// Whether a full disk stores this list in the space of the previous one. Replicas change their
     /// lists without an operator, who could make room first.
     //= docs/protocol.md#rp-16
-    pub(crate) fn reuses_disk_space(&self) -> bool {
+    pub fn reuses_disk_space(&self) -> bool {
         planted!(FullDiskBlocksList => return false);
         self.has_personal_seat()
     }
 
-    pub(crate) fn mode(&self) -> Mode {
+    /// Returns who chooses the voters of this list.
+    pub fn mode(&self) -> Mode {
         match self.names.iter().filter(|name| name.is_personal()).count() {
             0 => Mode::Fixed,
             personal if personal < self.len() => Mode::Converting,
@@ -126,7 +127,8 @@ impl SeedList {
         self.mode() != Mode::Fixed
     }
 
-    pub(crate) fn origin(&self) -> Origin {
+    /// Returns where this list comes from.
+    pub fn origin(&self) -> Origin {
         match (self.is_recovered, self.mode()) {
             (true, Mode::Fixed) => Origin::Recovery,
             (true, Mode::Converting | Mode::Automatic) => Origin::Call,

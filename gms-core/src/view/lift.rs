@@ -56,6 +56,13 @@ impl ClusterChange {
     }
 }
 
+impl RoleChange {
+    /// Returns the first row of a change that lifts its cluster's tokens to `epoch`.
+    pub fn lift(epoch: u64) -> Self {
+        ClusterChange::Lift { epoch }.encode()
+    }
+}
+
 impl Change {
     /// Creates a change of `base` that does only `what`.
     pub(crate) fn of_cluster(base: &View, coordinator: MemberId, what: &ClusterChange) -> Self {

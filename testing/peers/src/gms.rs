@@ -39,7 +39,7 @@ pub async fn run<T: Transport>(bind: impl AsyncFn(&str) -> anyhow::Result<T>) ->
     let builder = builder.join(seeds.iter().map(ToString::to_string));
     let (_gms, events) = builder.start(bind(&me.to_string()).await?).await?;
     // Following the member list instead would make this member poll its peers.
-    let mut events = gms_core::internal::peek_quiet_events(events);
+    let mut events = events.peek_quiet();
     while let Some(event) = events.next().await {
         let view = match event {
             Event::ViewInstalled(change) => Some(change.view.clone()),

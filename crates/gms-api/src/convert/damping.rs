@@ -5,7 +5,6 @@
 
 use gms_core::Member;
 use gms_core::event::Status;
-use gms_core::internal::is_damped;
 
 use crate::Warning;
 use crate::values::some;
@@ -13,7 +12,7 @@ use crate::values::some;
 /// Returns the damped members. Without a majority the view may be outdated, so there are none.
 pub fn damped(status: &Status) -> impl Iterator<Item = &Member> {
     let current = status.view.as_deref().filter(|_| !status.is_stale());
-    current.into_iter().flat_map(|view| view.records()).filter(|member| is_damped(member))
+    current.into_iter().flat_map(|view| view.records()).filter(|member| member.is_damped())
 }
 
 /// Says that these members are damped, and what that means. Returns `None` if there are none.

@@ -12,7 +12,7 @@ use gms_core::event::{
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::internal::{
-    HEALTH_TAG, UNCHECKED_TAG, is_services_tag, new_check_result, new_drain, records_apart_from, service_news,
+    HEALTH_TAG, UNCHECKED_TAG, is_services_tag, new_check_result, new_drain, service_news,
 };
 use gms_core::member::Member;
 use gms_core::protocol::message::JoinRefusal;
@@ -205,7 +205,7 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
 /// The members of `view` that had other tags or services `before`.
 pub fn retagged(before: Option<&View>, view: &View) -> Vec<Retagged> {
     let Some(before) = before else { return Vec::new() };
-    let records = records_apart_from(view, before);
+    let records = view.records_apart_from(before);
     records.filter_map(|new| tag_change(before.member(&new.id)?, new)).collect()
 }
 
@@ -231,7 +231,7 @@ fn tag_change(old: &Member, new: &Member) -> Option<Retagged> {
 /// Adds the members of `view` that have begun or ended a drain since the view `before`.
 pub fn add_drains(changes: &mut Changes, before: Option<&View>, view: &View) {
     let Some(before) = before else { return };
-    for new in records_apart_from(view, before) {
+    for new in view.records_apart_from(before) {
         match before.member(&new.id).and_then(|old| new_drain(old, new)) {
             Some(true) => changes.drained.push(new.name.clone()),
             Some(false) => changes.undrained.push(new.name.clone()),

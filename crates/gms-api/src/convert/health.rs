@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use gms_core::diagnosis::{PeerReport, UNRESOLVED_ADVICE};
 use gms_core::event::{self, JoinRefusal, Status};
-use gms_core::internal::{ReplicaReport, is_unsupported};
+use gms_core::internal::ReplicaReport;
 use gms_core::roles::{Failover, Majority};
 use gms_core::transport::CertificateStatus;
 
@@ -252,7 +252,7 @@ impl LocalState {
     fn unsupported_members(&self) -> impl Iterator<Item = Warning> {
         let members = self.status.members.iter().map(|row| &row.member);
         let others = members.filter(|it| it.id != self.status.me.id);
-        others.filter(|it| is_unsupported(it)).map(|it| cluster::unsupported_member(&it.name))
+        others.filter(|it| it.is_unsupported()).map(|it| cluster::unsupported_member(&it.name))
     }
 
     fn silent_non_voters(&self) -> Vec<String> {

@@ -11,6 +11,7 @@ use gms_core::diagnosis::Mismatch;
 use gms_core::event::{Reunion, Status};
 use gms_core::internal::{ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
+use gms_core::seeds::SeedName;
 use gms_core::view::View;
 
 use crate::health::cluster::KEPT_OUT;
@@ -23,10 +24,10 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
     let Some(view) = status.view.as_deref() else {
         let wanted = ReplicaSetup::voters_of(&status.me)?.into();
         // Outside a view, a replica's `seeds` are the addresses that it asks. Only the quorum has its list.
-        let is_personal = status.quorum.unreachable.iter().any(gms_core::internal::is_personal);
+        let is_personal = status.quorum.unreachable.iter().any(SeedName::is_personal);
         return is_personal.then_some(Voters { wanted, members: Vec::new(), vacant: 0, spares: 0 });
     };
-    let electorate = gms_core::internal::electorate(view)?;
+    let electorate = view.electorate()?;
     let mut members: Vec<_> = view.holders().flatten().map(|it| it.name.clone()).collect();
     members.sort_unstable();
     let vacant = view.seats() - members.len();
@@ -41,9 +42,7 @@ pub(super) fn may_vote(view: &View, member: &Member) -> bool {
 /// Finds replicas that could restart an old cluster beside one that trusted DNS has started.
 pub(super) fn trust_differs(view: &View) -> Option<Warning> {
     let having = |trusts| {
-        let all = view
-            .records()
-            .filter(|it| gms_core::internal::trusts_dns(it) == Some(trusts) && may_vote(view, it));
+        let all = view.records().filter(|it| it.trusts_dns() == Some(trusts) && may_vote(view, it));
         Some(some(all.map(|it| it.name.clone()))).filter(|names| !names.is_empty())
     };
     let (with, without) = (having(true)?, having(false)?);

@@ -6,10 +6,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use gms_core::config::plain_name;
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, SeedAnswer, SeedRow, Status};
-use gms_core::internal::Shown;
-use gms_core::internal::{SERVICE_TAG, Service, plain_name, services_of, shown_seat};
+use gms_core::internal::{SERVICE_TAG, Service, Shown, services_of};
 use gms_core::member::MemberId;
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -115,7 +115,7 @@ fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
         | event::Warning::DistantJoin { .. }
         | event::Warning::FewVoters { .. } => vec![me],
         event::Warning::SeedsLag(lagging) => {
-            let is_named = |it: &&SeedRow| lagging.contains(&it.name) || lagging.contains(&shown_seat(it));
+            let is_named = |it: &&SeedRow| lagging.contains(&it.name) || lagging.contains(&it.shown_name());
             status.seeds.iter().filter(is_named).filter_map(|it| it.member.clone()).collect()
         }
         event::Warning::OneChannel { member, has_streams, .. } => {

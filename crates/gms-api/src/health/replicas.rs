@@ -20,7 +20,7 @@ pub(super) const HEALS: &str = "wait, because the replicas heal their cluster; i
 
 /// Whether a seed's name stands for a replica's vote. People never need to see such a name.
 pub fn is_personal_seat(name: &str) -> bool {
-    SeedName::parse(name).is_ok_and(|name| gms_core::internal::is_personal(&name))
+    SeedName::parse(name).is_ok_and(|name| name.is_personal())
 }
 
 /// Returns the problem of a replica that is joining, or has no majority.

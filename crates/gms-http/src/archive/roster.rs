@@ -79,7 +79,7 @@ impl Roster {
         let view = &change.view;
         // Without fixed seeds, the members are replicas whose names never return. So keep no roster, which also
         // saves a disk sync at each join.
-        if gms_core::internal::mode(view.seeds()) != gms_core::internal::Mode::Fixed {
+        if view.seeds().mode() != gms_core::internal::Mode::Fixed {
             let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
             *self = Self { file: self.file.take(), ..Self::default() };
             if had_names {

@@ -9,7 +9,7 @@ use gms_api::{
     Accepted, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seeds, SeedsRequest,
     SeedsStep, SeedsStepRequest, convert,
 };
-use gms_core::internal::{BootstrapProgress, OrderRequest, Wait, automatic_seeds, is_personal};
+use gms_core::internal::{BootstrapProgress, OrderRequest, Wait};
 use gms_core::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
 
@@ -44,7 +44,7 @@ pub(super) async fn step(call: Call<SeedsStepRequest>) -> Result<SeedsStep, Prob
     // A cluster with fixed seeds may have a host of that name.
     let auto_is_a_host = says_auto && !is_replica;
     let seeds = if says_auto && is_replica {
-        automatic_seeds()
+        SeedList::placeholder()
     } else {
         SeedList::new(names(&body.seeds)?).map_err(|error| Problem::invalid(error.to_string()))?
     };
@@ -140,7 +140,7 @@ fn names(seeds: &[String]) -> Result<Vec<SeedName>, Problem> {
 
 fn name(seed: &str) -> Result<SeedName, Problem> {
     match SeedName::parse(seed) {
-        Ok(name) if is_personal(&name) => Err(Problem::invalid(
+        Ok(name) if name.is_personal() => Err(Problem::invalid(
             "only the cluster moves a replica's vote: name a host, or stop that replica",
         )),
         parsed => parsed.map_err(|error| Problem::invalid(error.to_string())),

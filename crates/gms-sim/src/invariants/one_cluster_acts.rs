@@ -12,9 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::View;
-use gms_core::internal::is_personal;
 use gms_core::member::ClusterId;
-use gms_core::seeds::SeedList;
+use gms_core::seeds::{SeedList, SeedName};
 
 use crate::coverage::{Exemption, Tally};
 use crate::observe::{Look, Observer};
@@ -80,7 +79,7 @@ impl OneClusterActs {
         }
         let is_meant = view.seeds().len() >= 3 || process.engine.setup().config.allows_few_voters;
         if is_meant
-            && !view.seeds().names().iter().any(is_personal)
+            && !view.seeds().names().iter().any(SeedName::is_personal)
             && view.holders().all(|voter| voter.is_some())
         {
             self.agreed.push(by_address(view.seeds()));

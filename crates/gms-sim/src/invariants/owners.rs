@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::internal::is_damped;
 use gms_core::{Member, Timestamp};
 
 use crate::client::job::JOB;
@@ -75,7 +74,7 @@ impl Lasting {
     pub(super) fn shares() -> Self {
         // Until its backoff ends, a member that has flapped takes only from others that have (ro-18).
         Self::new(EVEN_SHARES, |look| {
-            let should_share = |owner: &Member, taker: &Member| is_damped(owner) || !is_damped(taker);
+            let should_share = |owner: &Member, taker: &Member| owner.is_damped() || !taker.is_damped();
             (look.scenario.shards > 0).then(|| Vec::from_iter(uneven_among(look, should_share)))
         })
     }

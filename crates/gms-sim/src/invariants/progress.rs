@@ -12,7 +12,6 @@
 use std::time::Duration;
 
 use gms_core::event::State;
-use gms_core::internal::has_proven_list;
 use gms_core::seeds::SeedName;
 use gms_core::{MemberId, Timestamp, Token, View};
 
@@ -98,7 +97,7 @@ pub(crate) fn lacks_majority(look: Look<'_>) -> bool {
     let remembers = |process: &Process| {
         look.is_reachable(process)
             && seeds.names().iter().any(|name| is_seed(process, name))
-            && has_proven_list(&process.engine)
+            && process.engine.node().has_proven_list()
     };
     let is_new = || !seeds.names().is_empty() && up(look).all(|it| it.replica().is_none() && !remembers(it));
     2 * running <= seeds.len() || (running < seeds.len() && is_new())

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use gms_core::event::State;
-use gms_core::internal::is_personal;
+use gms_core::seeds::SeedName;
 use gms_core::{Member, View};
 
 use crate::coverage::Exemption;
@@ -39,7 +39,7 @@ pub(super) fn time_to_meet(look: Look<'_>) -> Result<Duration, Exemption> {
 /// Describes a view that has more or fewer voters than it wants and could have (rp-5).
 pub(super) fn wrong_voters(look: Look<'_>, view: &View, is_due: impl Fn(&Process) -> bool) -> Option<String> {
     // The list stays during a conversion (rp-13), while schedules wait (rp-12), and without disks.
-    let is_automatic = view.seeds().names().iter().all(is_personal);
+    let is_automatic = view.seeds().names().iter().all(SeedName::is_personal);
     if !is_automatic
         || view.is_restoring_schedules()
         || look.truth.phase == Phase::Script && !look.truth.disks.broken.is_empty()

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use gms_core::event::ViewChange;
-use gms_core::internal::is_damped;
 use gms_core::trace::StepKind;
 use gms_core::{Event, Timestamp, View};
 
@@ -49,7 +48,7 @@ impl StaysWell {
 
     /// Whether a view ends the backoff of a member that has flapped (ro-18).
     fn ends_damping(&self, view: &View) -> bool {
-        let damped = |view: &View| view.records().filter(|it| is_damped(it)).count();
+        let damped = |view: &View| view.records().filter(|it| it.is_damped()).count();
         self.views.base_of(view).is_some_and(|base| damped(view) < damped(base))
     }
 

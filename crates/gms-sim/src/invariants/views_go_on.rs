@@ -85,7 +85,7 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
         ..Change::empty(base, coordinator)
     };
     if epoch(&change.view) != epoch(base) {
-        made.roles.insert(0, gms_core::internal::lift_row(epoch(&change.view)));
+        made.roles.insert(0, RoleChange::lift(epoch(&change.view)));
         made.seeds = None;
     }
     made.digest()

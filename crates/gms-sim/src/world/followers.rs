@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use gms_core::engine::{Input, Update};
 use gms_core::event::State;
-use gms_core::internal::{service_key, shown_by};
+use gms_core::internal::service_key;
 use gms_core::member::ClusterId;
 
 use crate::network::{Host, host_of};
@@ -67,7 +67,7 @@ impl World {
         let state = process.engine.state();
         let view = if state == State::Excluded { None } else { process.engine.node().view() };
         let has_changed =
-            process.list.take(process.clock.local(self.now), view, state, shown_by(&process.engine));
+            process.list.take(process.clock.local(self.now), view, state, process.engine.node().shown());
         // A follower that got no list asks again, because the answer may depend on the time.
         if self.followers.get(&process.host).is_some_and(|it| has_changed || !it.is_answered) {
             self.answer_follower(index);

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::engine::Input;
-use gms_core::internal::unpolled_names;
 use gms_core::protocol::Command;
 use gms_core::seeds::SeedList;
 
@@ -35,7 +34,7 @@ impl World {
         if !self.uses_names {
             return;
         }
-        let wanted = (process.node().seeds().clone(), unpolled_names(process.node()).cloned().collect());
+        let wanted = (process.node().seeds().clone(), process.node().unpolled_names().cloned().collect());
         if process.resolved_for.as_ref() == Some(&wanted) {
             return;
         }

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use gms_core::engine::{Input, Target};
-use gms_core::internal::{automatic_seeds, is_personal};
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::{Timestamp, Token, View};
@@ -108,7 +107,7 @@ impl World {
             .names()
             .iter()
             .chain(view.retired_seed())
-            .filter(|it| !is_personal(it))
+            .filter(|it| !it.is_personal())
             .filter(is_current)
             .cloned()
             .collect();
@@ -126,7 +125,7 @@ impl World {
         let index = self.answering(by)?;
         let addresses = hosts.iter().map(|host| (seed_name(*host), address(*host, 0))).collect();
         let seeds = match hosts {
-            [] => automatic_seeds(),
+            [] => SeedList::placeholder(),
             _ => SeedList::new(hosts.iter().copied().map(seed_name)).map_err(|error| error.to_string())?,
         };
         let process = &mut self.processes[index];

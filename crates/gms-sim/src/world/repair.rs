@@ -9,7 +9,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_core::internal::has_proven_list;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::{WireVersion, WireVersions};
 
@@ -104,7 +103,7 @@ impl World {
             let stays = process.slot == 0 && self.truth.suits(process).is_ok();
             stays
                 && process.engine.setup().config.seeds.has_names_of(list)
-                && has_proven_list(&process.engine)
+                && process.engine.node().has_proven_list()
         });
         is_known || is_stored.is_some_and(|it| it.has_names_of(list))
     }

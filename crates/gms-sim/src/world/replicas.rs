@@ -10,7 +10,7 @@
 use std::net::SocketAddr;
 
 use gms_core::engine::{Engine, Input, Update};
-use gms_core::internal::{BootstrapProgress, Mode, is_personal, mode};
+use gms_core::internal::{BootstrapProgress, Mode};
 use gms_core::member::ClusterId;
 use gms_core::{Timestamp, Token, View};
 
@@ -39,7 +39,7 @@ impl World {
     }
 
     pub(super) fn has_fixed_seeds(&self) -> bool {
-        self.truth.replicas.is_none() || self.truth.newest.is_some() && mode(&self.truth.seeds) == Mode::Fixed
+        self.truth.replicas.is_none() || self.truth.newest.is_some() && self.truth.seeds.mode() == Mode::Fixed
     }
 
     pub(super) fn is_free_replica(&self, host: Host) -> bool {
@@ -62,7 +62,7 @@ impl World {
         let mut earlier = self.processes[..index].iter().rev().filter(|it| it.has_seat(own));
         let Some(view) = earlier.find_map(Process::view) else { return };
         let seats = view.office().filter_map(|voter| Some((voter.seat.clone()?, voter.endpoint.addr)));
-        let others = seats.filter(|(seat, _)| is_personal(seat) && seat != own).collect();
+        let others = seats.filter(|(seat, _)| seat.is_personal() && seat != own).collect();
         self.with_engine(self.processes[index].host, |engine, now| {
             engine.handle(now, Input::Update(Update::LastSeedAddresses(others)));
         });

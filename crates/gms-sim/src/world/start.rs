@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::engine::{Input, Memo, Setup, Update};
-use gms_core::internal::{ReplicaSetup, Reunite, personal_seat, reuses_disk_space, wait_for_seed_name};
+use gms_core::internal::{ReplicaSetup, Reunite, wait_for_seed_name};
 use gms_core::protocol::Command;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;
@@ -154,7 +154,7 @@ impl World {
     /// Whether a host's disk is broken, or has filled before a replica's first list reserved space.
     pub(super) fn lacks_room(&self, host: Host) -> bool {
         let is_reserved = self.installations.get(&host).is_some_and(|it| {
-            it.stored.as_ref().is_some_and(|stored| reuses_disk_space(it.writing.as_ref().unwrap_or(stored)))
+            it.stored.as_ref().is_some_and(|stored| it.writing.as_ref().unwrap_or(stored).reuses_disk_space())
         });
         self.truth.disks.full.contains(&host) && !is_reserved || self.truth.disks.broken.contains(&host)
     }
@@ -298,7 +298,7 @@ impl World {
     /// Returns the settings of a new replica. It has the seat in its directory, or draws one.
     fn replica_setup(&mut self, host: Host) -> Option<ReplicaSetup> {
         let replicas = self.truth.replicas.as_ref()?;
-        let mut seat = personal_seat(self.rng.u64(..));
+        let mut seat = SeedName::personal(self.rng.u64(..));
         if let Some(installation) = self.installations.get_mut(&host).filter(|it| it.sync.is_some()) {
             seat = installation.seat.get_or_insert(seat).clone();
         }

@@ -72,7 +72,7 @@ fn a_moved_member_takes_no_other_voters_seat() {
     let mut world = World::new(quick(4, 60, Vec::new()), Vec::new()).expect("a valid scenario");
     world.each(0..4, |host| Fault::Crash { host });
     // That list has worked before, or it would need the third.
-    let voters = gms_core::internal::decided_by(&voters, gms_core::Token(1));
+    let voters = voters.decided_by(gms_core::Token(1));
     for host in 0..4 {
         world.start_changed(host, |setup| setup.config.seeds = voters.clone());
     }

@@ -15,8 +15,9 @@ mod starts;
 mod timing;
 
 use gms_core::engine::Engine;
-use gms_core::internal::{BootstrapError, BootstrapProgress, is_personal};
+use gms_core::internal::{BootstrapError, BootstrapProgress};
 use gms_core::roles::Progress;
+use gms_core::seeds::SeedName;
 use gms_sim::Start;
 
 use crate::cluster::{T, all_told, begin, clear_log, plain, seed_list, told};
@@ -375,7 +376,7 @@ fn conversion_both_ways_ends_no_lease() {
         assert!(world.view(0).seeds().has_names_of(&fixed));
         world.inflict(Fault::AutoSeeds { by: 1 });
         world.wait(T * 10, |world| {
-            is_sound(world, members) && world.view(0).seeds().names().iter().all(is_personal)
+            is_sound(world, members) && world.view(0).seeds().names().iter().all(SeedName::is_personal)
         });
         world.pass(T);
         world.inflict(Fault::SetSeeds { seeds: vec![0, 1, 2], by: 1 });

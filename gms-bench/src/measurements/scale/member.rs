@@ -61,7 +61,7 @@ async fn follow(args: &CrowdMemberArgs) -> Result<(), Box<dyn Error>> {
     let builder =
         Gms::builder(CLUSTER).name(me.to_string()).timing(timing).join(seeds).raise_seed_priority(true);
     let (_gms, events) = args.transport.start(args.me, builder).await?;
-    let mut events = gms_core::internal::peek_quiet_events(events);
+    let mut events = events.peek_quiet();
     let mut last = Tally { me, ..Tally::default() };
     while let Some(event) = events.next().await {
         last = Tally { at: now(), gone: Vec::new(), quiet: None, ..last };

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use gms_core::internal::replica_report;
 use gms_core::roles::ClaimId;
 use gms_core::{ClaimError, Gms, Role, Timestamp, Token, Turn, clock};
 use gms_http::daemon::RunKeeper;
@@ -98,7 +97,8 @@ impl Local {
             let (now, remaining) = (clock::now(), turn.upgrade().map_or_default(|turn| turn.remaining()));
             let mut given_until = given_until.lock().unwrap_or_else(PoisonError::into_inner);
             if remaining.is_zero() {
-                return replica_report(&gms)
+                return gms
+                    .replica_report()
                     .map_or(remaining, |it| it.winds_down_until.min(*given_until).since(now));
             }
             *given_until = now + remaining;

@@ -381,7 +381,7 @@ async fn follow(
 async fn stop_job(gms: &Gms, lead: &mut Lead) {
     let mut stop = pin!(lead.stop());
     // A member with tags may be in a balancer's pool, and must stop serving now.
-    if gms_core::internal::replica_report(gms).is_some() || !gms.me().tags.is_empty() {
+    if gms.replica_report().is_some() || !gms.me().tags.is_empty() {
         tokio::select! {
             // The job must learn first that this is a stop, and no mere handover.
             biased;

@@ -100,7 +100,7 @@ impl Pump {
     pub(super) fn with_source(self, events: EventStream) -> (EventStream, Self) {
         // A hook may route requests by the warnings. The history and the log only record them.
         let is_follower = self.with_quiet && self.on_event.is_some();
-        (if is_follower { events.with_quiet() } else { gms_core::internal::peek_quiet_events(events) }, self)
+        (if is_follower { events.with_quiet() } else { events.peek_quiet() }, self)
     }
 
     /// Passes one event on.

@@ -5,7 +5,7 @@
 
 use gms_core::Gms;
 use gms_core::event::Event;
-use gms_core::internal::{Mode, electorate, mode, why_outside};
+use gms_core::internal::Mode;
 
 /// Follows the voters.
 pub(super) struct ReplicaLog {
@@ -21,14 +21,14 @@ impl ReplicaLog {
 
     /// Whether the event only says that a replica waits. The member itself logs what for.
     pub(super) fn is_logged_already(&self, event: &Event) -> bool {
-        matches!(event, Event::Waiting { search, refusal } if why_outside(&self.gms, search, refusal.as_ref()).is_none())
+        matches!(event, Event::Waiting { search, refusal } if self.gms.why_outside(search, refusal.as_ref()).is_none())
     }
 
     /// Logs the voters, if the event completes a change of them.
     pub(super) fn follow(&mut self, event: &Event) {
         let Event::ViewInstalled(change) = event else { return };
         let view = &change.view;
-        if mode(view.seeds()) != Mode::Automatic {
+        if view.seeds().mode() != Mode::Automatic {
             return self.logged.clear();
         }
         let mut votes: Vec<_> = view.holders().map(|voter| Some(voter?.name.clone())).collect();
@@ -37,7 +37,7 @@ impl ReplicaLog {
         if votes == self.logged {
             return;
         }
-        let Some(electorate) = electorate(view) else { return };
+        let Some(electorate) = view.electorate() else { return };
         let names: Vec<&str> = votes.iter().flatten().map(String::as_str).collect();
         let wanted = electorate.wanted;
         // A replacement is under way while there are too many votes, or a spare replica can still fill a gap.

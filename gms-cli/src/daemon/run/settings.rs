@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::diagnosis::Advice;
-use gms_core::internal::{Founders, founders};
+use gms_core::internal::Founders;
 use gms_core::seeds::SeedList;
 use gms_core::{Builder, Gms, StartError};
 
@@ -87,7 +87,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         .durable_schedules(args.wants_durable_schedules())
         .rejoin(!args.member.no_rejoin);
     if let Some(home) = state_home() {
-        builder = gms_core::internal::state_home(builder, home.join("gms"));
+        builder = builder.state_home(home.join("gms"));
     }
     if let Some(timeout) = args.member.leave_timeout {
         builder = builder.leave_timeout(timeout);
@@ -118,7 +118,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         ));
     }
     match (&args.advertise, args.advertise.as_ref().and_then(Advertised::host_name)) {
-        (_, Some(name)) => builder = gms_core::internal::advertise_name(builder, name),
+        (_, Some(name)) => builder = builder.advertise_name(name),
         (Some(Advertised::At(addr)), None) => builder = builder.advertise(*addr),
         (Some(Advertised::On(network)), None) => builder = builder.advertise_on(network.clone()),
         (Some(Advertised::Named(_)) | None, None) => {}
@@ -144,12 +144,12 @@ fn state_home() -> Option<PathBuf> {
 /// Says why a voter with these flags would found no cluster, if its `--join` is too short.
 pub(super) async fn short_join(args: &RunArgs) -> Option<Advice> {
     let bound = binding::choose(args).await.ok()?;
-    founders(&builder(args).ok()?, bound).err()
+    builder(args).ok()?.founders(bound).err()
 }
 
 /// Whether the disk of a member bound to `bound` shows that its list of voters has worked.
 pub(super) fn has_worked(args: &RunArgs, bound: SocketAddr) -> bool {
-    builder(args).is_ok_and(|builder| matches!(founders(&builder, bound), Ok(Founders::Majority)))
+    builder(args).is_ok_and(|builder| matches!(builder.founders(bound), Ok(Founders::Majority)))
 }
 
 /// The flags with the seeds that a member would use: those in its state directory, if there are any.

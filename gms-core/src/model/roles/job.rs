@@ -74,7 +74,7 @@ pub struct RoleMark {
 
 impl RoleMark {
     /// Whether the job is a line of a crontab.
-    pub(crate) const fn is_from_crontab(&self) -> bool {
+    pub const fn is_from_crontab(&self) -> bool {
         self.listing.is_some() || self.origin.is_some()
     }
 

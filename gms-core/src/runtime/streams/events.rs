@@ -95,7 +95,7 @@ impl EventStream {
     }
 
     /// Like [`Self::with_quiet`], for a reader that only records the warnings.
-    pub(crate) fn peek_quiet(mut self) -> Self {
+    pub fn peek_quiet(mut self) -> Self {
         if self.members.is_none() {
             let lists = self.subscriptions.quiet.clone();
             self.members = Some(AssertUnwindSafe(Box::new(MemberStream::new(lists).with_quiet())));

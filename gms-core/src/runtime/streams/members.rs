@@ -119,7 +119,7 @@ impl MemberStream {
     }
 
     /// Also reports a member as updated when it begins or ceases to count as leaving.
-    pub(crate) fn with_leavers(self) -> Self {
+    pub fn with_leavers(self) -> Self {
         Self { leaving: Some(Vec::new()), ..self }
     }
 

@@ -76,17 +76,17 @@ async fn a_replica_waits_for_its_bootstrap() {
     let error = soon(impatient.joined()).await.unwrap_err().to_string();
     assert!(error.contains("no working cluster at any:10.0.0.9:7790") && !error.contains("seed"), "{error}");
     assert_eq!(impatient.bootstrap().await, Err(BootstrapError::Stopped));
-    assert_eq!(crate::internal::replica_report(&gms).unwrap().waits_for, Some(Wait::NoCluster));
+    assert_eq!(gms.replica_report().unwrap().waits_for, Some(Wait::NoCluster));
 
     assert_eq!(soon(gms.bootstrap_without(&[])).await, Err(BootstrapError::Silent(vec![addr(9)])));
     let first = soon(gms.bootstrap()).await.unwrap();
     assert_eq!((first.is_new, first.silent), (true, vec![addr(9)]));
     assert!(!soon(gms.bootstrap()).await.unwrap().is_new);
-    assert_eq!(crate::internal::replica_report(&gms).unwrap().waits_for, None);
+    assert_eq!(gms.replica_report().unwrap().waits_for, None);
 
     let seed = start(&network, 2, Gms::builder("test")).await;
     assert_eq!(seed.bootstrap().await, Err(BootstrapError::FixedSeeds));
-    assert_eq!(crate::internal::replica_report(&seed), None);
+    assert_eq!(seed.replica_report(), None);
 }
 
 #[gms_lab::test]

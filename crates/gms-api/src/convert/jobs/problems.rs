@@ -8,7 +8,8 @@
 //! *lapse*, a host stops the program because its time-limited right to run it was not renewed.
 
 use gms_core::roles::{
-    Candidacy, Cause, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit, label,
+    Candidacy, Cause, JobState, JobStatus, Outcome, Progress, RoleMark, ScheduleConflict, Trouble, Unfit,
+    label,
 };
 use gms_core::view::View;
 
@@ -92,7 +93,7 @@ impl Problems {
             JobState::Orphaned => {
                 let last =
                     job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
-                let has_line = job.mark.as_ref().is_some_and(gms_core::internal::is_from_crontab);
+                let has_line = job.mark.as_ref().is_some_and(RoleMark::is_from_crontab);
                 let line = if has_line { " or correct its line" } else { "" };
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),

@@ -6,7 +6,7 @@
 use std::sync::{Arc, PoisonError};
 
 use gms_core::event::{Event, ViewChange};
-use gms_core::internal::{Service, member_list, records_apart_from, was_held_for};
+use gms_core::internal::Service;
 use gms_core::{Gms, Member, MemberId, StampedEvent, View};
 use jiff::Timestamp;
 
@@ -43,7 +43,7 @@ impl Tracker {
                 self.gray.retain(|id| self.quiet.contains(id));
                 if matches!(stamped.event, Event::Quiet { .. }) {
                     self.quiet.push(member.id);
-                    if member_list(gms).shown().is_gray(&member.id) {
+                    if gms.member_list().shown().is_gray(&member.id) {
                         self.gray.push(member.id);
                     }
                 }
@@ -52,7 +52,7 @@ impl Tracker {
                     return;
                 };
                 let state = match self.state_of(member) {
-                    State::Serving if member_list(gms).shown().distrusted.contains(&member.id) => {
+                    State::Serving if gms.member_list().shown().distrusted.contains(&member.id) => {
                         State::Unheard
                     }
                     state => state,
@@ -71,7 +71,7 @@ impl Tracker {
         self.quiet.retain(|id| view.contains(id));
         if has_gap {
             // An exclusion ends all warnings without an event.
-            let list = member_list(gms);
+            let list = gms.member_list();
             self.quiet.retain(|id| list.quiet().contains(id));
         }
         for departed in change.departed() {
@@ -93,14 +93,12 @@ impl Tracker {
         if before.is_some() && !has_gap {
             let joiners = change.joined.iter().filter_map(|it| view.member(&it.id));
             joiners
-                .filter(|it| self.state_of(it) == State::Serving && was_held_for(gms, it))
+                .filter(|it| self.state_of(it) == State::Serving && gms.was_held_for(it))
                 .for_each(|it| note(it, State::Held, false));
         }
         match before.as_deref().filter(|_| !has_gap) {
             // Each lock makes a view, so read only what differs.
-            Some(before) => {
-                records_apart_from(view, before).for_each(|it| note(it, self.state_of(it), false))
-            }
+            Some(before) => view.records_apart_from(before).for_each(|it| note(it, self.state_of(it), false)),
             None => view.records().for_each(|it| note(it, self.state_of(it), true)),
         }
     }

@@ -1,7 +1,5 @@
 //! Tests what followers get while their member can't tell lost peers from a cut. T is the member timeout.
 
-use gms_core::internal::shown_by;
-
 use super::*;
 
 /// Returns a members-only cluster. It has no invariants, which would object to a second one.
@@ -179,7 +177,8 @@ pub(super) fn a_balancer_keeps_its_list_while_links_flap() {
 #[test]
 fn a_list_is_partial_after_a_restart_behind_a_cut() {
     let no_dns = Fault::Dns { lag: Duration::ZERO, fails: 1.0, lacks: 0.0, omits: Vec::new() };
-    let is_partial = |world: &mut World| world.with_engine(3, |engine, _| shown_by(engine).partial.is_some());
+    let is_partial =
+        |world: &mut World| world.with_engine(3, |engine, _| engine.node().shown().partial.is_some());
     for has_dns in [true, false] {
         let mut world = members_only(4);
         assert!(!is_partial(&mut world));

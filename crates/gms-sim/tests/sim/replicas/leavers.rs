@@ -1,7 +1,5 @@
 //! Tests that followers avoid a leaver before any view shows its leave. T is the member timeout.
 
-use gms_core::internal::shown_by;
-
 use super::*;
 use crate::cluster::{datagrams_in, empty};
 
@@ -60,9 +58,9 @@ fn is_avoided(world: &mut World, members: usize, limit: Duration) {
     };
     assert!(!world.run_until(world.now() + T * 3, is_wrong), "seed {}", world.scenario().seed);
     assert_eq!(world.violation(), None);
-    assert!(world.with_engine(follower, |engine, _| shown_by(engine).leaving.len() <= 1));
+    assert!(world.with_engine(follower, |engine, _| engine.node().shown().leaving.len() <= 1));
     world.pass(T * 3);
-    assert_eq!(world.with_engine(follower, |engine, _| shown_by(engine).leaving.clone()), []);
+    assert_eq!(world.with_engine(follower, |engine, _| engine.node().shown().leaving.clone()), []);
 }
 
 //= docs/protocol.md#fd-44

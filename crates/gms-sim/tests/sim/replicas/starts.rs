@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use gms_core::engine::{Input, Update};
-use gms_core::internal::shown_by;
 use gms_core::member::ClusterId;
 
 use super::*;
@@ -62,7 +61,7 @@ impl Site {
     }
 
     fn is_partial(&mut self, host: Host) -> bool {
-        self.world.with_engine(host, |engine, _| shown_by(engine).partial.is_some())
+        self.world.with_engine(host, |engine, _| engine.node().shown().partial.is_some())
     }
 }
 

@@ -98,7 +98,7 @@ impl Question {
     /// A question about this cluster. Malformed seeds were refused with the flags.
     pub(super) fn new(cluster: &str, join: &[String]) -> Result<Self, SeedError> {
         let seeds = match gms_core::internal::parse_join(join) {
-            Ok(Join::Any(_)) => gms_core::internal::automatic_seeds(),
+            Ok(Join::Any(_)) => SeedList::placeholder(),
             _ => SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?,
         };
         let mut id = [0; 16];
@@ -152,7 +152,7 @@ impl Question {
 
 /// Whether this is a list of replicas, which choose their own voters.
 pub(super) fn is_automatic(list: &SeedList) -> bool {
-    gms_core::internal::mode(list) != gms_core::internal::Mode::Fixed
+    list.mode() != gms_core::internal::Mode::Fixed
 }
 
 /// The current time, with its low bits replaced by the tag.

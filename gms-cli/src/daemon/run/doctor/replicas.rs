@@ -90,7 +90,7 @@ pub(super) fn judge(
     // All replicas that may vote must agree on --trust-dns. One with `--voters 0` never votes.
     let mut others =
         view.iter().flat_map(|view| view.records()).filter(|it| ReplicaSetup::voters_of(it) > Some(0));
-    if let Some(other) = others.find(|it| gms_core::internal::trusts_dns(it) != Some(trusts_dns))
+    if let Some(other) = others.find(|it| it.trusts_dns() != Some(trusts_dns))
         && args.member.voters != Some(0)
     {
         let what = format!("--trust-dns differs between {} and this replica", other.name);
@@ -140,7 +140,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
     } else {
         let bootstrap =
             bootstrap_advice(args.member.voters != Some(0), heard.iter().any(|it| it.info.is_none()));
-        let first = if infos().any(|info| gms_core::internal::origin(&info.seeds) == Origin::Cluster) {
+        let first = if infos().any(|info| info.seeds.origin() == Origin::Cluster) {
             "bring back the missing voters (see gms status); or"
         } else {
             "when the replicas are up,"

@@ -139,3 +139,10 @@ impl<'a> Electorate<'a> {
         ready.cloned().map(SeedChange::Add)
     }
 }
+
+impl View {
+    /// Returns who could vote, if any seat of the cluster is personal.
+    pub fn electorate(&self) -> Option<Electorate<'_>> {
+        self.seeds().has_personal_seat().then(|| Electorate::of(self))
+    }
+}
