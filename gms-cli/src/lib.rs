@@ -31,7 +31,7 @@ mod trace;
 
 use std::process::ExitCode;
 
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 
 use crate::args::{Cli, Command, Misread};
 use crate::daemon::{cron, guard, jobs, run};

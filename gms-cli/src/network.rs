@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSo
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use gms_core::internal::is_unanswered;
+use gms_core::address::is_unanswered;
 use gms_core::member::canonical;
 use gms_core::seeds::SeedName;
 use rustix::io::Errno;

@@ -59,10 +59,13 @@ use crate::wire::container::{self, Lineage};
 pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
 pub use crate::membership::seed_plan::Target;
 pub use crate::snapshot::Memo;
+pub use rejoin::FLAPS_WITHIN;
 #[cfg(feature = "runtime")]
 pub(crate) use restart::Stored;
 use roles::Clients;
 use roles::job_commands::JobCommands;
+pub use seat_guard::wait_for_seed_name;
+pub use shutdown::Shutdown;
 use snapshot_store::SnapshotStore;
 
 /// How long after the leave timeout the engine stops a member whose node has not stopped by itself.

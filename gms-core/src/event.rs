@@ -25,9 +25,7 @@ mod view_change;
 mod warning;
 
 pub use search::Search;
-#[cfg(feature = "runtime")]
-pub(crate) use status::Delays;
-pub use status::{Lease, MemberRow, MemberStatus, SeedRow, State, Status};
+pub use status::{Delays, Lease, MemberRow, MemberStatus, SeedRow, State, Status};
 pub use view_change::{ExpelledMember, Removed, ViewChange};
 pub use warning::{SharedSeedName, Warning};
 

@@ -4,14 +4,14 @@
 //! seconds. And a member that was cut off gets a view without peers that work well. So three questions
 //! have their own answers:
 //!
-//! 1. Who is *listed*? The view's members, and those that went without a sure reason ([`roster`]).
-//! 2. Who is *quiet*? The listed members that we don't hear, unless the fault is ours ([`quiet`]).
-//!    Probes find out what has become of them ([`doubts`]). A *gray* member, whose link is too poor for
+//! 1. Who is *listed*? The view's members, and those that went without a sure reason (`roster`).
+//! 2. Who is *quiet*? The listed members that we don't hear, unless the fault is ours (`quiet`).
+//!    Probes find out what has become of them (`doubts`). A *gray* member, whose link is too poor for
 //!    requests, counts as quiet too.
-//! 3. Who *serves*? Those that are not quiet, drained, leaving or failing, with a fallback ([`serving`]).
+//! 3. Who *serves*? Those that are not quiet, drained, leaving or failing, with a fallback (`serving`).
 //!
 //! The node answers the first two, because they need the network, and publishes the result as [`Shown`].
-//! Its driver feeds that to a [`MemberList`](list::MemberList), from which readers get the third.
+//! Its driver feeds that to a [`MemberList`], from which readers get the third.
 //!
 //! No vote, lease or removal depends on this module. T is the member timeout.
 
@@ -30,6 +30,10 @@ use crate::member::{Member, MemberId};
 use crate::model::identity::is_one_host;
 use crate::time::Timestamp;
 use crate::view::View;
+
+pub use list::MemberList;
+pub use news::{ServiceNews, check_result, drain_change, new_check_result, new_drain, service_news};
+pub use serving::{Choice, PARTIAL, RECENT, Service, keeps_gray, service_key, services_of};
 
 /// What the early warning knows of the view's members.
 #[derive(Debug)]

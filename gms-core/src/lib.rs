@@ -85,10 +85,13 @@ pub mod diagnosis;
 pub mod engine;
 pub mod event;
 pub mod evidence;
-#[doc(hidden)]
-pub mod internal;
+#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime has streams of the list"))]
+pub mod followers;
 pub mod member;
+#[cfg(feature = "runtime")]
+pub mod platform;
 pub mod protocol;
+pub mod replicas;
 pub mod roles;
 pub mod seeds;
 #[cfg(feature = "runtime")]
@@ -98,16 +101,12 @@ pub mod wire;
 
 mod compat;
 mod facts;
-#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime has streams of the list"))]
-mod followers;
 mod health;
 mod io;
 mod membership;
 mod message;
 mod model;
 mod node;
-#[cfg(feature = "runtime")]
-mod platform;
 #[cfg(feature = "runtime")]
 mod runtime;
 mod snapshot;
@@ -131,12 +130,14 @@ pub use model::token::Token;
 #[doc(inline)]
 pub use roles::RoleOptions;
 #[cfg(feature = "runtime")]
+pub use runtime::state_dir::check_state_dir;
+#[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
     Advertise, Builder, ClientClaim, CommandError, Departure, EventStream, ForgetError, Gms, Histogram,
     JobError, JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network,
     NetworkError, OrderError, Reporter, Role, RoleError, SeedsError, ServingList, ServingStream, Shards,
-    StampedEvent, StartError, Stats, Turn, Watchdog, metrics, trace,
+    StampedEvent, StartError, Stats, Turn, Watchdog, address, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

@@ -8,7 +8,7 @@
 mod delta;
 mod roles;
 pub(crate) mod services;
-pub(crate) mod tags;
+pub mod tags;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -24,11 +24,14 @@ use crate::wire::extension::Extension;
 use crate::wire::{WireVersions, extension};
 
 pub use crate::model::identity::{
-    ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name,
+    ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name, is_one_host,
 };
 pub use crate::wire::extension::EXTENSION_BYTES_MAX;
 pub(crate) use delta::Shortened;
-pub use services::{NamedService, SERVICES_MAX, ServiceFault};
+pub use services::{
+    HEALTH_TAG, NamedService, SERVICE_TAG, SERVICES_MAX, ServiceFault, UNCHECKED_TAG, entry_in, has_service,
+    is_services_tag, named_service, named_services, service_in,
+};
 
 /// Longest value of a tag, in bytes.
 pub const TAG_VALUE_BYTES_MAX: usize = 128;

@@ -46,6 +46,7 @@ pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
 pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
+pub use crate::wire::roles::words::{Mistake, RUNS_AS};
 pub use crontabs::copy::CrontabCopy;
 #[doc(hidden)]
 pub use failover::{Failover, Majority, Outage};

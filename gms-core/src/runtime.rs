@@ -25,7 +25,7 @@ mod services;
 mod serving;
 mod shutdown;
 
-pub(crate) mod address;
+pub mod address;
 mod alarm;
 mod drain_file;
 mod driver;

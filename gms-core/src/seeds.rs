@@ -22,8 +22,10 @@ use serde::{Deserialize, Serialize};
 use crate::model::token::Token;
 
 pub use answers::{BootstrapError, Bootstrapped, RecoveryRefusal, SeedChangeRefusal, SeedProgress};
-pub use join::AnyOf;
+pub use founders::Founders;
+pub use join::{AnyOf, Join, parse_join};
 pub use malformed::SeedFlaw;
+pub use personal::{Mode, Origin};
 
 /// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;

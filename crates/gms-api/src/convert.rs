@@ -25,7 +25,7 @@ pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
 pub use damping::{damped, explain_damping};
 pub use events::{add_drains, brief_view, event, event_kind, lagged, retagged, seed_replies, stamp, started};
-pub use gms_core::internal::HEALTH_TAG;
+pub use gms_core::member::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
 pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles};
 pub use names::Names;

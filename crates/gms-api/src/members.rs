@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gms_core::internal::{Choice, service_key, tags};
+use gms_core::followers::{Choice, service_key};
+use gms_core::member::tags;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,7 +2,7 @@
 //!
 //! The core makes the entry's tags. This module adds what only the API's row of a member has.
 
-use gms_core::internal::{is_services_tag, named_service, service_in};
+use gms_core::member::{is_services_tag, named_service, service_in};
 
 use crate::view::{Member, Service};
 
@@ -19,7 +19,7 @@ pub(crate) fn entry_in(member: &Member, pool: &[(String, String)]) -> Option<Mem
     }
     // What an entry says about other services would be out of date, because they don't wake its follower.
     entry.tags.retain(|key, _| !is_services_tag(key));
-    entry.services.retain(|it| entry.tags.get(gms_core::internal::SERVICE_TAG) == Some(&it.name));
+    entry.services.retain(|it| entry.tags.get(gms_core::member::SERVICE_TAG) == Some(&it.name));
     pool.iter().all(|(key, value)| entry.tags.get(key) == Some(value)).then_some(entry)
 }
 

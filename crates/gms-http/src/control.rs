@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use gms_core::diagnosis::PeerReport;
-use gms_core::event::{State, Status, StopReason, Warning};
+use gms_core::event::{Delays, State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::internal::{BootstrapProgress, Choice, Delays, MemberList, OrderRequest, ReplicaReport};
+use gms_core::followers::{Choice, MemberList};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
+use gms_core::replicas::{BootstrapProgress, OrderRequest, ReplicaReport};
 use gms_core::roles::{ClaimRequest, ClaimState, Order, Progress, StoppedTurn};
 use gms_core::seeds::{BootstrapError, Bootstrapped, SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::transport::CertificateStatus;

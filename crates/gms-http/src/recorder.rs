@@ -16,7 +16,7 @@ use gms_api::convert::{self, Names, Removals};
 use gms_api::{Event, EventKind, Vitals};
 use gms_core::diagnosis::JoinCause;
 use gms_core::event::{Event as Core, ViewChange};
-use gms_core::internal::Mode;
+use gms_core::seeds::Mode;
 use gms_core::view::View;
 use gms_core::{EventStream, Gms, StampedEvent, clock};
 use tokio::sync::oneshot;

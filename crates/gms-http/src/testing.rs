@@ -52,7 +52,7 @@ impl Control for Fake {
         let me = status.me.id;
         status
             .members
-            .retain(|row| row.member.id == me || gms_core::internal::has_service(&row.member, &service));
+            .retain(|row| row.member.id == me || gms_core::member::has_service(&row.member, &service));
         Ok(status)
     }
 

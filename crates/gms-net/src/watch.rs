@@ -24,7 +24,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use gms_core::MemberId;
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 use gms_core::transport::{NoProof, WatchEnd, WatchReport};
 use socket2::{Domain, Socket, TcpKeepalive, Type};
 

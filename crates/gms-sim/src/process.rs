@@ -16,12 +16,13 @@ use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
 use gms_core::engine::{Engine, Input, Setup};
 use gms_core::event::StopReason;
-use gms_core::internal::{MemberList, ReplicaSetup};
+use gms_core::followers::MemberList;
 use gms_core::member::{Endpoint, Member, MemberId};
 use gms_core::protocol::input::CheckHandle;
 use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
 use gms_core::protocol::output::WatchId;
 use gms_core::protocol::{Node, WatchReport};
+use gms_core::replicas::ReplicaSetup;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::{Timestamp, View};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::Timestamp;
-use gms_core::internal::LOOKUP_TIMEOUT;
+use gms_core::replicas::LOOKUP_TIMEOUT;
 use gms_core::seeds::SeedName;
 
 use crate::network::{Host, host_of};

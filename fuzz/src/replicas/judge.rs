@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use gms_core::engine::Engine;
-use gms_core::internal::{Mode, Origin};
 use gms_core::member::MemberId;
 use gms_core::protocol::message::ClusterInfo;
-use gms_core::seeds::SeedList;
+use gms_core::seeds::{Mode, Origin, SeedList};
 use gms_core::{Timestamp, View};
 
 /// What was seen of one process.

@@ -9,11 +9,11 @@ use gms_core::config::Config;
 use gms_core::engine::{Engine, Input, Memo, Output, Setup, Target, Update};
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
-use gms_core::internal::{BootstrapProgress, ReplicaSetup};
 use gms_core::member::{Endpoint, MemberId};
 use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::Message;
 use gms_core::protocol::output::Destination;
+use gms_core::replicas::{BootstrapProgress, ReplicaSetup};
 use gms_core::seeds::{SeedList, SeedName};
 
 use super::forge::{Forger, response_in};

@@ -11,7 +11,8 @@ use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser as 
 use clap::{Arg, Args, ValueEnum};
 use gms_core::Reunite;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{Join, members_only_name, parse_join};
+use gms_core::replicas::members_only_name;
+use gms_core::seeds::{Join, parse_join};
 
 use super::job::MemberHealthArgs;
 use super::services::{self, ServiceList, ServiceSettings};

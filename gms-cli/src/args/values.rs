@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use gms_core::address::HostName;
 use gms_core::config::{CrashDetection, HeartbeatRecipients};
-use gms_core::internal::{HostName, Join, VOTERS_MAX, parse_join, tags};
-use gms_core::member::is_name;
+use gms_core::member::{is_name, tags};
+use gms_core::replicas::VOTERS_MAX;
 use gms_core::roles::ADDRESS_BYTES_MAX;
-use gms_core::seeds::{DEFAULT_PORT, SeedError, SeedName};
+use gms_core::seeds::{DEFAULT_PORT, Join, SeedError, SeedName, parse_join};
 use gms_core::{Advertise, Network};
 use gms_text::{excerpt, list};
 use tracing_subscriber::filter::{LevelFilter, Targets};

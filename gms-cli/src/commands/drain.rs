@@ -8,7 +8,7 @@ use std::time::Duration;
 use gms_api::client::{Blocking, Client};
 use gms_api::groups::{self, Row};
 use gms_api::{JobState, Service};
-use gms_core::internal::{SERVICE_TAG, named_services};
+use gms_core::member::{SERVICE_TAG, named_services};
 use gms_core::roles::label;
 use gms_core::{NamedService, clock};
 

@@ -8,7 +8,7 @@ mod governor;
 use std::time::Duration;
 use std::{fs, io};
 
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 
 use crate::platform::{self, set_realtime_priority};
 use governor::Thread;

@@ -7,7 +7,7 @@ use std::io::IsTerminal as _;
 
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
-use gms_core::internal::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
+use gms_core::member::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};

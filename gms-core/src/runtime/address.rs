@@ -9,3 +9,8 @@ pub(super) mod lifetimes;
 pub(super) mod network;
 pub(crate) mod resolve;
 pub(crate) mod sources;
+
+pub use advertise::choose_address;
+pub use host_name::HostName;
+pub use resolve::is_unanswered;
+pub use sources::TwoSources;

@@ -97,7 +97,7 @@ impl StateDir {
         if missing.is_empty() && !dir.is_dir() {
             return Err(ErrorKind::NotADirectory.into());
         }
-        check_permissions(&dir)?;
+        check_state_dir(&dir)?;
         fs::create_dir_all(&dir)?;
         missing.into_iter().try_for_each(durable::sync_folder_of)?;
         let old_lock = dir.join(OLD_LOCK_FILE);
@@ -268,7 +268,7 @@ impl StateDir {
 /// # Errors
 ///
 /// `PermissionDenied`, with the file, its owner and the step.
-pub fn check_permissions(dir: &Path) -> io::Result<()> {
+pub fn check_state_dir(dir: &Path) -> io::Result<()> {
     let read_write = Access::READ_OK | Access::WRITE_OK;
     // The other files are replaced by renaming, which only the directory must allow.
     let written = [LOCK_FILE].into_iter().chain(snapshot_files::NAMES).map(|name| (name, read_write));

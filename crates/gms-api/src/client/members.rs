@@ -17,7 +17,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_core::internal::{PARTIAL, tags};
+use gms_core::followers::PARTIAL;
+use gms_core::member::tags;
 use tokio::time::Instant;
 
 use super::changes::ChangeSignal;

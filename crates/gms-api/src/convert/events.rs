@@ -11,10 +11,8 @@ use gms_core::event::{
     StopReason, Subject, ViewChange,
 };
 use gms_core::evidence::{self, Verdict};
-use gms_core::internal::{
-    HEALTH_TAG, UNCHECKED_TAG, is_services_tag, new_check_result, new_drain, service_news,
-};
-use gms_core::member::Member;
+use gms_core::followers::{new_check_result, new_drain, service_news};
+use gms_core::member::{HEALTH_TAG, Member, UNCHECKED_TAG, is_services_tag};
 use gms_core::protocol::message::JoinRefusal;
 use gms_core::view::View;
 

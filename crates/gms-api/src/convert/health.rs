@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use gms_core::diagnosis::{PeerReport, UNRESOLVED_ADVICE};
 use gms_core::event::{self, JoinRefusal, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::replicas::ReplicaReport;
 use gms_core::roles::{Failover, Majority};
 use gms_core::transport::CertificateStatus;
 
@@ -63,7 +63,7 @@ pub struct LocalState {
     /// The fingerprints of its cluster keys. It sends with the first.
     pub keys: Vec<String>,
     /// Its worst delays of the last day.
-    pub delays: Option<gms_core::internal::Delays>,
+    pub delays: Option<event::Delays>,
     /// What it knows of its peers beyond the status.
     pub peers: PeerReport,
     /// Empty unless it is a *replica*: a member whose cluster chooses its own voters.

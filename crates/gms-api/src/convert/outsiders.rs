@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use gms_core::diagnosis::silence;
 use gms_core::event::{JoinRefusal, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::replicas::ReplicaReport;
 
 use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
 use crate::values::some;

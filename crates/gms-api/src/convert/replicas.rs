@@ -9,8 +9,8 @@
 
 use gms_core::diagnosis::Mismatch;
 use gms_core::event::{Reunion, Status};
-use gms_core::internal::{ReplicaReport, ReplicaSetup};
 use gms_core::member::Member;
+use gms_core::replicas::{ReplicaReport, ReplicaSetup};
 use gms_core::seeds::SeedName;
 use gms_core::view::View;
 
@@ -89,7 +89,7 @@ pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warni
 
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.
 pub(super) fn dead_end(report: &ReplicaReport) -> Option<Warning> {
-    let (what, next) = gms_core::internal::DEAD_END;
+    let (what, next) = gms_core::replicas::DEAD_END;
     report.is_dead_end.then(|| Warning::new("join_leads_nowhere", format!("{what}."), next))
 }
 

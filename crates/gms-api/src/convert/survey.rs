@@ -15,8 +15,7 @@ mod hearsay;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gms_core::event::{MemberRow, MemberStatus, Status};
-use gms_core::internal::Delays;
+use gms_core::event::{Delays, MemberRow, MemberStatus, Status};
 use gms_core::member::{Member, MemberId};
 use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,7 @@
 //! Groups of fields that several events share.
 
-use gms_core::internal::{SERVICE_TAG, ServiceNews, check_result, drain_change, is_services_tag};
+use gms_core::followers::{ServiceNews, check_result, drain_change};
+use gms_core::member::{SERVICE_TAG, is_services_tag};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

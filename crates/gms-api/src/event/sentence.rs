@@ -1,6 +1,7 @@
 //! One sentence for each event.
 
 use gms_core::roles::label;
+use gms_core::seeds::Join;
 
 use super::kind::EventKind;
 use super::parts::{
@@ -99,8 +100,7 @@ pub fn doubt(cause: &str, reason: &str) -> String {
 fn waiting(seeds: &[SeedReply], why: &str) -> String {
     // In the JSON of a replica, the first entry has its `--join`, shortened after a comma.
     let first = seeds.first().and_then(|it| it.seed.split(',').next());
-    let is_replica =
-        matches!(gms_core::internal::parse_join(first.as_slice()), Ok(gms_core::internal::Join::Any(_)));
+    let is_replica = matches!(gms_core::seeds::parse_join(first.as_slice()), Ok(Join::Any(_)));
     let has_mismatch = seeds.iter().any(|it| it.advice.is_some());
     let shown = if is_replica || has_mismatch { &[] } else { seeds };
     let rows: Vec<_> = shown.iter().map(|it| (&it.seed, &it.answer)).collect();

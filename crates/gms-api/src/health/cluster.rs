@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(crate) use gms_core::diagnosis::{LEAVE_LOOPBACK, on_loopback, open_port};
 use gms_core::diagnosis::{Mismatch, OwnSettings, PeerReport};
-use gms_core::internal::FLAPS_WITHIN;
+use gms_core::engine::FLAPS_WITHIN;
 use gms_text::argument;
 use jiff::Timestamp;
 

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::diagnosis::PeerReport;
 use gms_core::event::{JoinRefusal, Status};
-use gms_core::internal::ReplicaReport;
+use gms_core::replicas::ReplicaReport;
 use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::internal::FLAPS_WITHIN;
+use gms_core::engine::FLAPS_WITHIN;
 use jiff::Timestamp;
 
 use super::cluster;

@@ -6,8 +6,8 @@
 //! The hard case is a lost majority. `gms bootstrap` cures that, but starts a second cluster if the
 //! voters are merely cut off. The core words that advice, so that the log says the same.
 
-use gms_core::internal::{ReplicaReport, ReplicaSetup, Wait};
 use gms_core::member::Member;
+use gms_core::replicas::{ReplicaReport, ReplicaSetup, Wait};
 use gms_core::seeds::SeedName;
 
 use super::{NAMED_MAX, cluster};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_core::config::{MEMBER_TIMEOUT_MAX, MEMBER_TIMEOUT_MIN};
-use gms_core::internal::Delays;
+use gms_core::event::Delays;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

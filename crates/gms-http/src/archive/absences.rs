@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::PoisonError;
 
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 

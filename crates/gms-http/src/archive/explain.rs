@@ -9,7 +9,7 @@
 use std::sync::{Arc, PoisonError};
 
 use gms_api::{Absence, Connection, Event, EventKind as Kind, Story, Verdict};
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 use gms_text::argument;
 use jiff::SignedDuration;
 

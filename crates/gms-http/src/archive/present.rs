@@ -6,7 +6,7 @@
 pub(super) mod services;
 
 use gms_api::{Event, EventKind as Kind};
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 
 use super::Memory;
 use super::line::spoken;

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use gms_api::convert::MISSED_FOR;
 use gms_core::event::ViewChange;
+use gms_core::seeds::Mode;
 use gms_core::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +80,7 @@ impl Roster {
         let view = &change.view;
         // Without fixed seeds, the members are replicas whose names never return. So keep no roster, which also
         // saves a disk sync at each join.
-        if view.seeds().mode() != gms_core::internal::Mode::Fixed {
+        if view.seeds().mode() != Mode::Fixed {
             let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
             *self = Self { file: self.file.take(), ..Self::default() };
             if had_names {

@@ -2,7 +2,7 @@
 
 use gms_api::Connection;
 use gms_api::testing::sample;
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 use serde_json::{Value, json};
 
 use super::*;

@@ -10,7 +10,7 @@ use gms_api::convert::{self, variant_name};
 use gms_api::internal::selected_by;
 use gms_api::{Health, Healthy, Inbound, Member, Outage, Ready, Target, TargetsQuery, routes};
 use gms_core::event::State;
-use gms_core::internal::{named_service, service_in};
+use gms_core::member::{named_service, service_in};
 use gms_core::view::ViewId;
 
 use super::call::Call;
@@ -115,7 +115,7 @@ pub(super) async fn targets(call: Call) -> Result<Vec<Target>, Problem> {
     let list = app.control.member_list();
     let shown = list.shown();
     if shown.partial.is_some() {
-        return Err(unknown(gms_core::internal::PARTIAL));
+        return Err(unknown(gms_core::followers::PARTIAL));
     }
     // The status may be a step ahead of the list.
     let is_current = status.state == State::Member && shown.list.is_none();

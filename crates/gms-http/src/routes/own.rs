@@ -5,8 +5,8 @@ use gms_api::convert::{self, HEALTH_TAG, variant_name};
 use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
 use gms_core::CommandError;
 use gms_core::event::{State, StopReason};
-use gms_core::internal::{SERVICE_TAG, is_services_tag, services_of, tags};
-use gms_core::member::ServiceFault;
+use gms_core::followers::services_of;
+use gms_core::member::{SERVICE_TAG, ServiceFault, is_services_tag, tags};
 use gms_core::wire::WireVersion;
 
 use super::call::Call;

@@ -7,7 +7,8 @@ use gms_api::internal::whereabouts;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::NamedService;
 use gms_core::event::{MemberStatus, State, Status};
-use gms_core::internal::{SERVICE_TAG, Service, named_services};
+use gms_core::followers::Service;
+use gms_core::member::{SERVICE_TAG, named_services};
 
 use super::call::Call;
 use crate::app::App;

@@ -6,7 +6,7 @@
 use axum::extract::Query;
 use axum::http::{StatusCode, Uri};
 use gms_api::routes::{self as r, Spec};
-use gms_core::internal::tags;
+use gms_core::member::tags;
 
 use crate::problem::Problem;
 

@@ -9,7 +9,7 @@ use gms_api::{
     Accepted, BootstrapStep, BootstrapStepRequest, Bootstrapped, RecoverRequest, Seeds, SeedsRequest,
     SeedsStep, SeedsStepRequest, convert,
 };
-use gms_core::internal::{BootstrapProgress, OrderRequest, Wait};
+use gms_core::replicas::{BootstrapProgress, OrderRequest, Wait};
 use gms_core::seeds::{SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::{CommandError, SeedsError};
 

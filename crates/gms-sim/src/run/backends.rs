@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_core::internal::HEALTH_TAG;
+use gms_core::member::HEALTH_TAG;
 use gms_core::protocol::Command;
 
 use crate::coverage::DEADLINES;

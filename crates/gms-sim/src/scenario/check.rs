@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
-use gms_core::internal::VOTERS_MAX;
+use gms_core::replicas::VOTERS_MAX;
 use gms_core::roles::{ROLES_MAX, WISHES_MAX};
 use gms_core::seeds::SEEDS_MAX;
 use gms_core::wire::WireVersions;

@@ -7,9 +7,8 @@
 use std::time::Duration;
 
 use gms_core::Timestamp;
-use gms_core::engine::Input;
+use gms_core::engine::{Input, Shutdown};
 use gms_core::evidence::ProbeOutcome;
-use gms_core::internal::Shutdown;
 use gms_core::member::Endpoint;
 use gms_core::protocol::Command;
 use gms_core::protocol::input::WatchEnd;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use gms_core::engine::{Input, Update};
 use gms_core::event::State;
-use gms_core::internal::service_key;
+use gms_core::followers::service_key;
 use gms_core::member::ClusterId;
 
 use crate::network::{Host, host_of};

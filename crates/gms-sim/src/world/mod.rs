@@ -119,7 +119,7 @@ enum Item {
     /// A write of the memo (the member's snapshot of its cluster) to disk ends.
     MemoSynced { process: usize },
     /// A member that shuts down checks whether it may leave.
-    Leaves { process: usize, shutdown: gms_core::internal::Shutdown },
+    Leaves { process: usize, shutdown: gms_core::engine::Shutdown },
     /// A replica may resolve its name again.
     Lookup { process: usize },
     /// A slow lookup ends, with the addresses unless it has failed.

@@ -10,8 +10,9 @@
 use std::net::SocketAddr;
 
 use gms_core::engine::{Engine, Input, Update};
-use gms_core::internal::{BootstrapProgress, Mode};
 use gms_core::member::ClusterId;
+use gms_core::replicas::BootstrapProgress;
+use gms_core::seeds::Mode;
 use gms_core::{Timestamp, Token, View};
 
 use crate::invariants::lacks_majority;

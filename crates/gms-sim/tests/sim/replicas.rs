@@ -15,9 +15,9 @@ mod starts;
 mod timing;
 
 use gms_core::engine::Engine;
-use gms_core::internal::{BootstrapError, BootstrapProgress};
+use gms_core::replicas::BootstrapProgress;
 use gms_core::roles::Progress;
-use gms_core::seeds::SeedName;
+use gms_core::seeds::{BootstrapError, SeedName};
 use gms_sim::Start;
 
 use crate::cluster::{T, all_told, begin, clear_log, plain, seed_list, told};

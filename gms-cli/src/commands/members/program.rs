@@ -47,7 +47,7 @@ pub(super) async fn run(
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
     // Only Linux shows whether the signal is ignored, so elsewhere it keeps its action.
-    let is_under_nohup = !gms_core::internal::IS_LINUX
+    let is_under_nohup = !gms_core::platform::IS_LINUX
         || guard::procfs::not_ignored(&[SignalKind::hangup().as_raw_value()]).is_empty();
     let mut hangup = (!is_under_nohup).then(|| signal(SignalKind::hangup())).transpose().map_err(failed)?;
     // Dropping a run kills it. Otherwise it could overwrite the work of the next follower.

@@ -10,7 +10,7 @@ use gms_api::Member;
 use gms_api::convert::HEALTH_TAG;
 use gms_api::internal::{selected_by, without_measurements};
 use gms_core::Timestamp;
-use gms_core::internal::{RECENT, keeps_gray};
+use gms_core::followers::{RECENT, keeps_gray};
 
 use crate::args::MembersArgs;
 use crate::commands::view::is_selected;

@@ -254,7 +254,7 @@ impl Loader<'_> {
         if self.args.time_zone.is_none() && roster.tasks.values().any(|task| task.entry.has_default_zone()) {
             roster.warnings.extend(zone::doubt());
         }
-        roster.mistake = gms_core::internal::Mistake::write(&self.summaries, !roster.is_one_file());
+        roster.mistake = gms_core::roles::Mistake::write(&self.summaries, !roster.is_one_file());
         self.loaded
     }
 }

@@ -102,7 +102,7 @@ fn tell_how_to_check(args: &CronArgs, mut roster: Roster) -> Roster {
             paths.filter_map(|path| Some(shlex::try_quote(path.to_str()?).ok()?.into_owned())).collect();
         if !paths.is_empty() {
             let check = format!("{}{}", if args.system { "--system " } else { "" }, paths.join(" "));
-            gms_core::internal::Mistake::add_check(mistake, &check);
+            gms_core::roles::Mistake::add_check(mistake, &check);
         }
     }
     roster

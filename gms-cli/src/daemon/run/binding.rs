@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use gms_core::internal::HostName;
+use gms_core::address::HostName;
 use gms_core::seeds::DEFAULT_PORT;
 use gms_core::{Advertise, Network, NetworkError};
 

@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use gms_api::convert::HEALTH_TAG;
-use gms_core::internal::named_service;
-use gms_core::member::TAGS_MAX;
+use gms_core::member::{TAGS_MAX, named_service};
 use gms_core::{Builder, CommandError, Gms};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;

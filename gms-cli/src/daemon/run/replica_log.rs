@@ -5,7 +5,7 @@
 
 use gms_core::Gms;
 use gms_core::event::Event;
-use gms_core::internal::Mode;
+use gms_core::seeds::Mode;
 
 /// Follows the voters.
 pub(super) struct ReplicaLog {

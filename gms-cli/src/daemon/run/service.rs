@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gms_api::{Event, EventKind};
 use gms_core::Gms;
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 use gms_sentinel::Pulse;
 use sd_notify::NotifyState;
 

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::diagnosis::Advice;
-use gms_core::internal::Founders;
-use gms_core::seeds::SeedList;
+use gms_core::seeds::{Founders, SeedList};
 use gms_core::{Builder, Gms, StartError};
 
 use super::{access, binding, health, operators};

@@ -9,7 +9,7 @@ use crate::config::TimingConflict;
 use crate::diagnosis::addresses::named;
 use crate::event::{Reunion, SeedAnswer};
 use crate::model::token::Token;
-pub use crate::seeds::BootstrapError;
+pub(crate) use crate::seeds::BootstrapError;
 use crate::seeds::{AnyOf, SeedName};
 use crate::time::Timestamp;
 

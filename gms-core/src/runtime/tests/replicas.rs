@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::event::Reunion;
-use crate::internal::Wait;
+use crate::replicas::Wait;
 use crate::runtime::state_dir::StateDir;
 use crate::seeds::BootstrapError;
 use crate::{Builder, EventStream, MemberChange, Reunite};
@@ -57,7 +57,7 @@ fn wrong_settings_of_replicas_are_named() {
         (join(&[]).members_only(true), "--members-only is only for replicas"),
         (join(&["any:a"]).members_only(true).durable_schedules(true), "--durable-schedules does not go"),
         (Gms::builder("c".repeat(50)).join(["any:a"]).members_only(true), "at most 49 bytes"),
-        (Gms::builder(crate::internal::members_only_name("c")), "leave that out"),
+        (Gms::builder(crate::replicas::members_only_name("c")), "leave that out"),
         (join(&["any:"]), "names no host"),
         (join(&["a", "any:b"]), "follows a fixed seed"),
         (join(&["00000000000000ab.invalid:1"]), "a replica's vote"),

@@ -6,8 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::internal::Mistake;
-use gms_core::roles::{CrontabEdit, JobState, JobStatus, label};
+use gms_core::roles::{CrontabEdit, JobState, JobStatus, Mistake, label};
 
 use super::words;
 use crate::Warning;

@@ -26,7 +26,7 @@ const REQUEST_PATIENCE_MS: u64 = 5_000;
 const REPAIR_HEALTH: &str = "run the --health-cmd there, and repair what it checks";
 /// How `gms cron` begins the detail of a job whose line names no user. The user's name follows.
 #[doc(hidden)]
-pub const RUNS_AS: &str = gms_core::internal::RUNS_AS;
+pub const RUNS_AS: &str = gms_core::roles::RUNS_AS;
 
 pub(super) fn of(view: &View, role: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warning> {
     if let Some(name) = role.strip_prefix(CRONTAB_PREFIX) {

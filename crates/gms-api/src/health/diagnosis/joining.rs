@@ -4,7 +4,7 @@
 
 use gms_core::diagnosis::{Advice, Evidence, JoinCause, OwnSettings};
 use gms_core::event::Search;
-use gms_core::internal::Wait;
+use gms_core::replicas::Wait;
 
 use super::majority::answer;
 use super::{Facts, Grouping, port};

@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 
 use gms_core::diagnosis::Mismatch;
 use gms_core::event::SeedAnswer;
-use gms_core::internal::{ReplicaSetup, Wait, bootstrap_advice, is_one_host};
+use gms_core::member::is_one_host;
+use gms_core::replicas::{ReplicaSetup, Wait, bootstrap_advice};
 
 use super::{Facts, Grouping, Words, hosts, port};
 use crate::health::{cluster, replicas};

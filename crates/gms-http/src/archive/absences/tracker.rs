@@ -6,7 +6,7 @@
 use std::sync::{Arc, PoisonError};
 
 use gms_core::event::{Event, ViewChange};
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 use gms_core::{Gms, Member, MemberId, StampedEvent, View};
 use jiff::Timestamp;
 

@@ -6,7 +6,7 @@
 use std::sync::PoisonError;
 
 use gms_api::{PastView, ServiceChange, ServiceChangeKind};
-use gms_core::internal::Service;
+use gms_core::followers::Service;
 use jiff::Timestamp;
 
 use super::{Now, Words};

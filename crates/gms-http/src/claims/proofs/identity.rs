@@ -7,7 +7,7 @@ use std::fs;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use gms_api::ProofRequest;
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 
 use crate::peer::Peer;
 

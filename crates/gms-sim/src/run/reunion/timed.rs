@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use gms_core::event::State;
-use gms_core::internal::Reunite;
 use gms_core::roles::{Order, Outcome, Progress};
-use gms_core::{Timestamp, Token, View};
+use gms_core::{Reunite, Timestamp, Token, View};
 
 use crate::coverage::DEADLINES;
 use crate::invariants::{PROGRESS, untrue_list};

@@ -56,9 +56,7 @@ fn voters_resume_beside_a_lone_fixed_seed() {
 fn restarted_voters_prefer_their_own_cluster() {
     let mut world = unjudged(0, with_disks(vec![BY_COMMAND]));
     world.cut(3, 0..3);
-    world.start_changed(3, |setup| {
-        setup.replica.as_mut().unwrap().reunite = gms_core::internal::Reunite::Never
-    });
+    world.start_changed(3, |setup| setup.replica.as_mut().unwrap().reunite = gms_core::Reunite::Never);
     assert_matches!(bootstrap(&mut world, 3), Ok(BootstrapProgress::Founded { .. }));
     world.wait(T * 3, |world| world.has_lease(3));
     world.inflict(Fault::Heal);

@@ -3,7 +3,7 @@
 use std::assert_matches;
 
 use gms_core::event::State;
-use gms_core::internal::Obstacle;
+use gms_core::replicas::Obstacle;
 
 use super::*;
 

@@ -8,8 +8,8 @@ use std::panic::catch_unwind;
 
 use gms_core::Token;
 use gms_core::event::State;
-use gms_core::internal::{Obstacle, ReplicaReport, Wait};
 use gms_core::planted::{Planted, plant};
+use gms_core::replicas::{Obstacle, ReplicaReport, Wait};
 use gms_sim::scenario::{JobCommand, JobLine, Via};
 
 use super::*;

@@ -10,14 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use gms_core::internal::Join;
 use gms_core::member::MemberId;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
     Asked, ClusterInfo, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation,
     Zeros,
 };
-use gms_core::seeds::{SeedError, SeedList, SeedName};
+use gms_core::seeds::{Join, Mode, SeedError, SeedList, SeedName};
 use gms_core::transport::{Destination, Incoming, Outgoing, SendFailure, Transport};
 use gms_core::view::{View, ViewId};
 use gms_core::{Timestamp, clock};
@@ -97,7 +96,7 @@ enum Way {
 impl Question {
     /// A question about this cluster. Malformed seeds were refused with the flags.
     pub(super) fn new(cluster: &str, join: &[String]) -> Result<Self, SeedError> {
-        let seeds = match gms_core::internal::parse_join(join) {
+        let seeds = match gms_core::seeds::parse_join(join) {
             Ok(Join::Any(_)) => SeedList::placeholder(),
             _ => SeedList::new(join.iter().filter_map(|seed| SeedName::parse(seed).ok()))?,
         };
@@ -152,7 +151,7 @@ impl Question {
 
 /// Whether this is a list of replicas, which choose their own voters.
 pub(super) fn is_automatic(list: &SeedList) -> bool {
-    list.mode() != gms_core::internal::Mode::Fixed
+    list.mode() != Mode::Fixed
 }
 
 /// The current time, with its low bits replaced by the tag.

@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use gms_core::internal::choose_address;
+use gms_core::address::choose_address;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::transport::Transport;
 

@@ -1,6 +1,6 @@
 //! Asks the kernel which user listens at `--socket` or `--http`.
 
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 use gms_net::accounts::SocketOwners;
 use rustix::process::geteuid;
 use tokio::net::{TcpStream, UnixStream};

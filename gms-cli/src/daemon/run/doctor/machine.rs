@@ -1,7 +1,7 @@
 //! `gms doctor`: checks this host's socket buffers, file limit and kernel features.
 
 use gms_core::config::MEMBERS_MAX;
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 
 use super::{Finding, Grade};
 use crate::args::RunArgs;

@@ -106,7 +106,7 @@ fn exposed(args: &RunArgs) -> Vec<Trouble> {
 fn denied(args: &RunArgs) -> Vec<Trouble> {
     let (outside, state_dir) = (&args.outside, args.member.state_dir.as_ref().filter(|dir| !dir.is_file()));
     if let Some(dir) = state_dir
-        && let Some(trouble) = Trouble::of("--state-dir", dir, gms_core::internal::check_state_dir(dir))
+        && let Some(trouble) = Trouble::of("--state-dir", dir, gms_core::check_state_dir(dir))
     {
         // Its step cures the other files in there too.
         return vec![trouble];

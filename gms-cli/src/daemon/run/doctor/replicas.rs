@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::diagnosis::UNRESOLVED_ADVICE;
-use gms_core::internal::{Join, LoopbackName, Origin, ReplicaSetup, bootstrap_advice};
 use gms_core::protocol::message::ClusterInfo;
+use gms_core::replicas::{LoopbackName, ReplicaSetup, bootstrap_advice};
+use gms_core::seeds::{Join, Origin};
 use gms_core::view::View;
 
 use super::ask::{Heard, Question, is_automatic};
@@ -25,7 +26,7 @@ const ASKED_MAX: usize = 16;
 
 /// Returns the names of `--join any:`, or `None` for fixed seeds.
 pub(super) fn hosts(args: &RunArgs) -> Option<Vec<String>> {
-    let Ok(Join::Any(hosts)) = gms_core::internal::parse_join(&args.join) else { return None };
+    let Ok(Join::Any(hosts)) = gms_core::seeds::parse_join(&args.join) else { return None };
     Some(hosts.iter().map(ToString::to_string).collect())
 }
 
@@ -105,7 +106,7 @@ fn are_all_silent(heard: &[Heard]) -> bool {
 
 /// Finds a name that hides the other hosts. The first replica of a cluster can do without them.
 fn loopback_name(args: &RunArgs, listed: &[Seed]) -> Option<Finding> {
-    let Ok(Join::Any(hosts)) = gms_core::internal::parse_join(&args.join) else { return None };
+    let Ok(Join::Any(hosts)) = gms_core::seeds::parse_join(&args.join) else { return None };
     let name = LoopbackName::find(&hosts, &Vec::from_iter(listed.iter().flat_map(|it| it.found.clone())))?;
     Some(Finding::new(Grade::Warning, ABOUT, name.to_string(), name.advice()))
 }

@@ -8,7 +8,7 @@
 
 use std::net::SocketAddr;
 
-use gms_core::internal::TwoSources;
+use gms_core::address::TwoSources;
 
 use super::ask::{Question, ask};
 use super::here::Here;

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use gms_core::internal::IS_LINUX;
+use gms_core::platform::IS_LINUX;
 use gms_core::transport::{NoProof, Transport};
 use tokio::time::timeout;
 
