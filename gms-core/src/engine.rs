@@ -1,20 +1,31 @@
-//! The complete state machine of one member, without I/O.
+//! The complete state machine of one member, without sockets, threads, clock or randomness.
 //!
-//! A [`Node`] runs the protocol for one *incarnation*: one member id, from joining until removal. A
-//! removed process rejoins under a new id, so the engine keeps what must outlive a node:
+//! [`Gms`](crate::Gms) drives an [`Engine`] for you, so most programs need nothing from this module. The
+//! simulator and the fuzzer drive it too, so the tested protocol is the one that ships.
 //!
-//! - the *claims*, which are clients' registrations for roles and locks;
+//! The *driver* is the caller that does the I/O. It makes a [`Setup`], calls [`Engine::new`], and repeats:
+//!
+//! 1. Wait for a message or a result, at most until [`Engine::poll_timeout`].
+//! 2. Pass [`Update::WallClock`], each [`Input`] that has arrived, and then [`Input::Timeout`] to [`Engine::handle`].
+//! 3. Call [`Engine::advance`].
+//! 4. Perform each [`Output`] of [`Engine::poll_output`], in order.
+//!
+//! [`codec`](crate::protocol::codec) encodes the messages. `docs/guide/extending.md` in the repository
+//! has the rules for such a loop, and the example `drive` is a whole one.
+//!
+//! # Incarnations
+//!
+//! A [`Node`] runs the protocol for one *incarnation*: one member id, from joining until removal. Read
+//! the view and the lease from [`Engine::node`]. A removed process rejoins under a new id, so the
+//! engine keeps what must outlive a node:
+//!
+//! - the *claims*, which are clients' registrations for [`roles`] and locks;
 //! - the rejoin backoff;
 //! - what is on disk: the list of seeds (voting members), and a snapshot ([`Memo`]) of the
 //!   cluster's timing, fencing token and job schedules.
 //!
-//! The *driver* is the caller that does the I/O. It calls [`Engine::handle`] for each input, then
-//! [`Engine::advance`], and then drains [`Engine::poll_output`]. It passes [`Input::Timeout`] at
-//! [`Engine::poll_timeout`].
-//!
-//! The runtime, the simulator and the fuzzer all drive the engine, so the tested protocol is the
-//! one that ships. It is meant for those crates, so the documentation hides it. Its released items
-//! must still stay compatible: only those in `internal` may change.
+//! After [`Output::Ended`], call [`Engine::plan_rejoin`]. Unless that ends the member, keep driving the
+//! engine, and replace it by [`Engine::rejoin`] once that [is due](Engine::is_rejoin_due).
 
 pub(crate) mod rejoin;
 mod replica;
@@ -123,12 +134,14 @@ pub struct Setup {
 }
 
 /// Why a [`Setup`] is invalid.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetupError {
     /// A setting is out of bounds.
+    #[error(transparent)]
     Config(ConfigError),
     /// The member's name, tags or address are invalid.
+    #[error("member {name:?}: {fault}")]
     Member {
         /// The member's name.
         name: String,
@@ -429,7 +442,8 @@ impl Engine {
         }
     }
 
-    /// See [`Node::begin_batch`].
+    /// Announces several inputs and then a timeout, all at one time. Only that timeout works out the
+    /// next deadline, which saves time under load.
     pub const fn begin_batch(&mut self) {
         self.node.begin_batch();
     }

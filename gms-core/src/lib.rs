@@ -67,7 +67,7 @@
 //! # Features
 //!
 //! - `runtime` (default): everything that needs threads and a clock. Without it, only the state
-//!   machine in [`protocol`] and its data types are left.
+//!   machine in [`engine`] and its data types are left.
 //! - `metrics`: `metrics::Publisher` passes the member's metrics to the recorder of the crate
 //!   `metrics`.
 //! - `testing`: `transport::memory`, a network in memory for your tests.
@@ -81,7 +81,6 @@ pub mod planted;
 pub mod clock;
 pub mod config;
 pub mod diagnosis;
-#[doc(hidden)]
 pub mod engine;
 pub mod event;
 pub mod evidence;

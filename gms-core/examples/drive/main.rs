@@ -1,4 +1,4 @@
-//! A member without the runtime: `Node`, plain sockets and threads. `docs/guide/extending.md` explains it.
+//! A member without the runtime: an `Engine`, plain sockets and threads. `docs/guide/extending.md` explains it.
 //!
 //! It speaks the wire format of `gms-udp`, so it can join a cluster of `gms run`:
 //! `cargo run -p gms-core --no-default-features --example drive -- d 127.0.0.1:7793 \
@@ -13,15 +13,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use gms_core::Event;
 use gms_core::config::Config;
-use gms_core::member::{Endpoint, Member, MemberId};
+use gms_core::engine::{Engine, Input, Output, Setup, Update};
+use gms_core::member::{Endpoint, MemberId};
+use gms_core::protocol::message::Message;
 use gms_core::protocol::output::WatchId;
-use gms_core::protocol::{Input, Node, Output, Past};
 use gms_core::seeds::{SeedList, SeedName};
 
 mod sockets;
 use sockets::{Sockets, now, random};
 
-/// Inputs taken before the node looks at the clock again, so that a flood does not stop its timers.
+/// Inputs taken before the engine looks at the clock again, so that a flood does not stop its timers.
 const INPUTS_MAX: usize = 1000;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -34,26 +35,31 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let (inbox, arrivals) = mpsc::channel();
     let sockets = Sockets::open(addr, inbox)?;
-    let me = Member::new(MemberId::from_bytes(random()?), name, Endpoint::single(addr));
     let mut config = Config::new("default");
     config.seeds = SeedList::new(seeds)?;
-    let mut node = Node::new(config, me, Past::default(), u64::from_ne_bytes(random()?), now())?;
+    let mut setup = Setup::new(config, Endpoint::single(addr));
+    setup.name = Some(name);
+    let id = MemberId::from_bytes(random()?);
+    let mut engine = Engine::new(now(), setup, id, u64::from_ne_bytes(random()?))?;
 
     let mut watches = BTreeMap::new();
     loop {
-        while let Some(output) = node.poll_output() {
+        let wait = engine.poll_timeout().map_or(Duration::MAX, |deadline| deadline.since(now()));
+        let first = arrivals.recv_timeout(wait);
+        engine.handle(now(), Input::Update(Update::WallClock(unix_us())));
+        for input in first.into_iter().chain(arrivals.try_iter().take(INPUTS_MAX)) {
+            engine.handle(now(), input);
+        }
+        engine.handle(now(), Input::Timeout);
+        engine.advance(now());
+        while let Some(output) = engine.poll_output(now()) {
+            // To rejoin instead, see `Engine::plan_rejoin`.
+            if let Output::Ended(reason) | Output::Stopped(reason) = output {
+                println!("stopped: {reason}");
+                return Ok(());
+            }
             perform(output, &sockets, &mut watches);
         }
-        if node.is_stopped() {
-            return Ok(());
-        }
-        let wait = node.poll_timeout().map_or(Duration::MAX, |(deadline, _why)| deadline.since(now()));
-        let first = arrivals.recv_timeout(wait);
-        node.set_unix_time(now(), unix_us());
-        for input in first.into_iter().chain(arrivals.try_iter().take(INPUTS_MAX)) {
-            node.handle_input(now(), input);
-        }
-        node.handle_timeout(now());
     }
 }
 
@@ -64,13 +70,21 @@ fn unix_us() -> u64 {
     u64::try_from(since_1970.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Does what the node asks for, without waiting: what takes time is done by a thread, which reports the result.
+/// Does what the engine asks for, without waiting: what takes time is done by a thread, which reports the result.
 fn perform(output: Output, sockets: &Arc<Sockets>, watches: &mut BTreeMap<WatchId, Arc<()>>) {
     match output {
-        Output::Send { to, datagram } => sockets.send(to, &datagram),
+        Output::Send { to, datagram } => sockets.send(to, &Message::Datagram(datagram)),
+        Output::SendFrameInDatagram { to, frame } => sockets.send(to.addr, &Message::Frame(*frame)),
+        Output::SendNoteInDatagram { to, note } => sockets.send(to, &Message::Note(*note)),
+        Output::SendNote { to, note, deadline } => {
+            sockets.send_unreported(to, Message::Note(*note), deadline)
+        }
+        Output::SendDatagramOnStream { to, datagram, deadline } => {
+            sockets.send_unreported(to, Message::Datagram(*datagram), deadline);
+        }
         Output::SendStream { to, frame, deadline, token } => {
             sockets.spawn(move |sockets| {
-                let failure = sockets.send_frame(to, &frame, deadline).err()?;
+                let failure = sockets.send_on_stream(to, &Message::Frame(*frame), deadline).err()?;
                 Some(Input::FrameFailed { token, failure })
             });
         }
@@ -78,19 +92,22 @@ fn perform(output: Output, sockets: &Arc<Sockets>, watches: &mut BTreeMap<WatchI
             sockets
                 .spawn(move |_| Some(Input::ProbeDone { probe, outcome: sockets::probe(&target, deadline) }));
         }
-        // It ends at its deadline anyway, and the node ignores a late result.
+        // It ends at its deadline anyway, and the engine ignores a late result.
         Output::StopProbe { .. } => {}
-        Output::StartWatch { watch, address } => {
+        Output::StartWatch { watch, address, .. } => {
             // The thread closes the connection when this is dropped.
             let wanted = Arc::new(());
             let weak = Arc::downgrade(&wanted);
             watches.insert(watch, wanted);
-            sockets.spawn(move |_| Some(Input::WatchEnded { watch, end: sockets::watch(address, &weak) }));
+            // Without a handshake, its end proves no death.
+            sockets.spawn(move |_| {
+                Some(Input::WatchEnded { watch, report: sockets::watch(address, &weak).into() })
+            });
         }
         Output::StopWatch { watch } => drop(watches.remove(&watch)),
         Output::AnswerCheck { handle, answer } => sockets.answer_check(handle, &answer),
         Output::Event(Event::ViewInstalled(change)) => println!("{}", change.view),
-        Output::Event(Event::Stopped { reason }) => println!("stopped: {reason:?}"),
-        Output::Event(_) | Output::CommandDone { .. } => {}
+        // The rest is for members with a disk, clients or commands.
+        _ => {}
     }
 }

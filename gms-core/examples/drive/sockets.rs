@@ -11,17 +11,18 @@ use std::time::Duration;
 
 #[cfg(target_os = "linux")]
 use gms_core::Timestamp;
+use gms_core::engine::Input;
 use gms_core::evidence::ProbeOutcome;
+use gms_core::protocol::codec::{self, EncodeError};
 use gms_core::protocol::input::{CheckHandle, ReplyHandle, SendFailure, WatchEnd};
-use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram, FRAME_BYTES_MAX, Frame};
+use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX, Message};
 use gms_core::protocol::output::{CheckTarget, Destination};
-use gms_core::protocol::{Input, codec};
 
 /// Sockets, and the way for threads to tell the loop what happened.
 pub(crate) struct Sockets {
     udp: UdpSocket,
     inbox: Sender<Input>,
-    /// Connections that the node may answer on, by the handle it knows them by.
+    /// Connections that the engine may answer on, by the handle it knows them by.
     answerable: Mutex<(u64, BTreeMap<u64, TcpStream>)>,
 }
 
@@ -57,32 +58,44 @@ impl Sockets {
         let _ = self.inbox.send(input);
     }
 
-    pub(crate) fn send(&self, to: SocketAddr, datagram: &Datagram) {
-        let mut bytes = Vec::new();
-        if codec::encode_datagram(datagram, &mut bytes).is_ok() {
+    /// Sends a message in a datagram, if it fits.
+    pub(crate) fn send(&self, to: SocketAddr, message: &Message) {
+        if let Ok(bytes) = encode(message)
+            && bytes.len() <= DATAGRAM_BYTES_MAX
+        {
             let _ = self.udp.send_to(&bytes, to);
         }
+    }
+
+    /// Sends a message on a stream, for an output that wants no result.
+    pub(crate) fn send_unreported(self: &Arc<Self>, to: SocketAddr, message: Message, deadline: Duration) {
+        self.spawn(move |sockets| {
+            let _ = sockets.send_on_stream(Destination::Address(to), &message, deadline);
+            None
+        });
     }
 
     fn read_datagrams(&self) {
         let mut buffer = [0; DATAGRAM_BYTES_MAX];
         loop {
             let Ok((length, from)) = self.udp.recv_from(&mut buffer) else { continue };
-            if let Ok(datagram) = codec::decode_datagram(&buffer[..length]) {
-                self.tell(Input::Datagram { from, received_at: now(), datagram });
-            }
+            let Ok(message) = codec::decode_message(&buffer[..length]) else { continue };
+            self.tell(match message {
+                Message::Datagram(datagram) => Input::Datagram { from, received_at: now(), datagram },
+                Message::Frame(frame) => Input::FrameInDatagram(frame),
+                Message::Note(note) => Input::Note(note),
+            });
         }
     }
 
-    /// Sends a frame on a connection of its own, or back on the one that brought the question.
-    pub(crate) fn send_frame(
+    /// Sends a message on a connection of its own, or back on the one that brought the question.
+    pub(crate) fn send_on_stream(
         self: &Arc<Self>,
         to: Destination,
-        frame: &Frame,
+        message: &Message,
         deadline: Duration,
     ) -> Result<(), SendFailure> {
-        let mut bytes = Vec::new();
-        codec::encode_frame(frame, &mut bytes).map_err(|_| SendFailure::Local)?;
+        let bytes = encode(message).map_err(|_| SendFailure::Local)?;
         let sent = match to {
             Destination::Reply(ReplyHandle(handle)) => {
                 let stream = self.answerable().1.get(&handle).map(TcpStream::try_clone);
@@ -104,7 +117,7 @@ impl Sockets {
         })
     }
 
-    /// Hands the node's answer to whoever asked.
+    /// Hands the engine's answer to whoever asked.
     pub(crate) fn answer_check(&self, CheckHandle(handle): CheckHandle, answer: &CheckAnswer) {
         if let Some(mut stream) = self.answerable().1.remove(&handle) {
             let _ = write(&mut stream, &codec::encode_check_answer(answer));
@@ -136,8 +149,15 @@ impl Sockets {
         let (Ok(from), Ok(answers)) = (stream.peer_addr(), stream.try_clone()) else { return };
         let handle = self.keep(answers);
         while let Ok(bytes) = read(&mut stream) {
-            let Ok(frame) = codec::decode_frame(&bytes) else { break };
-            self.tell(Input::Frame { from, reply: ReplyHandle(handle), received_at: now(), frame });
+            let Ok(message) = codec::decode_message(&bytes) else { break };
+            let received_at = now();
+            self.tell(match message {
+                Message::Frame(frame) => {
+                    Input::Frame { from, reply: ReplyHandle(handle), received_at, frame }
+                }
+                Message::Datagram(datagram) => Input::DatagramOnStream { received_at, datagram },
+                Message::Note(note) => Input::Note(note),
+            });
         }
         self.answerable().1.remove(&handle);
     }
@@ -202,6 +222,16 @@ pub(crate) fn watch(address: SocketAddr, wanted: &Weak<()>) -> WatchEnd {
         }
     }
     WatchEnd::Goodbye
+}
+
+fn encode(message: &Message) -> Result<Vec<u8>, EncodeError> {
+    let mut bytes = Vec::new();
+    match message {
+        Message::Datagram(datagram) => codec::encode_datagram(datagram, &mut bytes)?,
+        Message::Frame(frame) => codec::encode_frame(frame, &mut bytes)?,
+        Message::Note(note) => codec::encode_note(note, &mut bytes)?,
+    }
+    Ok(bytes)
 }
 
 fn connect(to: SocketAddr, purpose: u8, deadline: Duration) -> io::Result<TcpStream> {
