@@ -93,6 +93,11 @@ rust_programs() {
     cp "$root/Cargo.lock" .
     mkdir src tests
 
+    # One break is intended: a program drives an `Engine` instead of a `Node`. This page and this example drive a `Node`.
+    rm release/docs/guide/extending.md
+    mv release/gms-core/examples/drive .
+    printf '[features]\ndrive = []\n[[example]]\nname = "drive"\npath = "drive/main.rs"\nrequired-features = ["drive"]\n' >>Cargo.toml
+
     # Rustdoc compiles the code blocks of each page, and runs those that have a `main`, unless they say `no_run`.
     for page in release/README.md release/docs/{guide,reference}/*.md; do
         grep -q '^ *```rust' "$page" || continue
@@ -115,6 +120,21 @@ rust_programs() {
         gms-conformance/tests/suite/tcp.rs tcp
 
     cargo test --offline "$@"
+    expect_broken_drive
+}
+
+# The release's example `drive` must fail to compile, and miss no import but those from `protocol`.
+expect_broken_drive() {
+    local said missing
+    if said=$(cargo build --offline --color never --example drive --features drive 2>&1); then
+        echo "the release's example drive compiles, but docs/upgrades.md says that it doesn't" >&2
+        exit 1
+    fi
+    missing=$(grep '^error\[E0432\]' <<<"$said" | grep -o 'gms_core::[A-Za-z_:]*' || true)
+    if [ -z "$missing" ] || grep -qv '^gms_core::protocol::' <<<"$missing"; then
+        printf '%s\n' "$said" "the release's example drive breaks in another way than docs/upgrades.md says" >&2
+        exit 1
+    fi
 }
 
 # java_classes LIBRARY: compiles it, and prints the folder of its classes.

@@ -15,16 +15,14 @@ mod stage;
 use std::time::Duration;
 
 use gms_core::Token;
-use gms_core::engine::{Input, Target, Update};
-use gms_core::evidence::ProbeOutcome;
-use gms_core::protocol::WatchReport;
-use gms_core::protocol::input::{
-    CheckHandle, Command, CommandToken, Misfit, RoleCommand, SendFailure, WatchEnd,
+use gms_core::engine::{
+    Command, CommandToken, FrameToken, Input, ProbeId, RoleCommand, Target, Update, WatchId,
 };
+use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::message::CheckRequest;
-use gms_core::protocol::output::{FrameToken, ProbeId, WatchId};
 use gms_core::roles::{ClaimId, ClaimRequest};
 use gms_core::seeds::{SeedChange, SeedName};
+use gms_core::transport::{CheckHandle, Misfit, SendFailure, WatchEnd, WatchReport};
 use gms_core::view::ViewId;
 
 use super::draw::Draw;

@@ -12,8 +12,8 @@ pub mod stories;
 
 use std::collections::BTreeSet;
 
-use gms_core::engine::Input;
-use gms_core::protocol::input::{Command, Misfit};
+use gms_core::engine::{Command, Input};
+use gms_core::transport::Misfit;
 
 use super::draw::Draw;
 use site::{HOSTS, Site, T, address, hosts_in};

@@ -17,11 +17,11 @@ use std::time::Duration;
 use criterion::{Bencher, BenchmarkId, Criterion, criterion_group, criterion_main};
 use gms_bench::harness::now;
 use gms_bench::measurements::stage::{FIRST_NUMBER, ME, Stage, address, member};
-use gms_core::protocol::Output;
+use gms_core::engine::{Input, Output};
 use gms_core::protocol::codec::{decode_check_request, encode_check_request};
-use gms_core::protocol::input::{CheckHandle, Input};
 use gms_core::protocol::message::{CheckAnswer, CheckRequest};
 use gms_core::roles::{Owner, RoleChange};
+use gms_core::transport::CheckHandle;
 use gms_core::view::{Change, View};
 
 const SIZES: [usize; 3] = [10, 100, 1_000];
@@ -35,8 +35,8 @@ fn checks(criterion: &mut Criterion) {
         group.bench_function(BenchmarkId::new("members", members), |bencher| {
             bencher.iter(|| {
                 let request = decode_check_request(&bytes).expect("it was encoded here");
-                node.handle_input(now, Input::CheckAsked { handle: CheckHandle(1), request });
-                let answer = node.poll_output();
+                node.step(now, Input::CheckAsked { handle: CheckHandle(1), request });
+                let answer = node.next_output();
                 assert!(matches!(answer, Some(Output::AnswerCheck { answer: CheckAnswer::Ok, .. })));
             });
         });
@@ -52,7 +52,7 @@ fn install(bencher: &mut Bencher<'_>, stage: &mut Stage, next: impl Fn(&View, u6
         let number = FIRST_NUMBER + stage.view.number();
         let install = stage.decide(next(&stage.view, number), number);
         let begun = now();
-        stage.node.handle_input(stage.now, install);
+        stage.node.step(stage.now, install);
         stage.drain(|_, _| {});
         let took = Duration::from_nanos(now() - begun);
         assert_eq!(stage.node.view().map(|view| view.id()), Some(stage.view.id()));

@@ -245,7 +245,7 @@ pub struct Config {
     /// Timing values set explicitly; see [`TimingOverrides`].
     pub timing: TimingOverrides,
     /// The seed list that the process was started with, the same at every member. Host names in it
-    /// are resolved by [`Command::SeedAddresses`](crate::protocol::Command), since that is I/O.
+    /// are resolved by [`Command::SeedAddresses`](crate::engine::Command), since that is I/O.
     /// Empty: this process is the only seed.
     pub seeds: SeedList,
     /// The entry of `seeds` that names this process, and so gives it a vote. Needed only if the

@@ -47,16 +47,13 @@ use fastrand::Rng;
 use crate::config::{Config, ConfigError, MEMBERS_MAX, Timing};
 use crate::engine::rejoin::{RejoinBackoff, Removal};
 use crate::event::{Event, State, StopReason};
-use crate::io::{Command, CommandResult};
 use crate::member::{Endpoint, Member, MemberId, RecordFault};
-use crate::membership::past::Past;
 use crate::membership::replicas::lookups::Lookups;
 use crate::membership::replicas::{ReplicaSetup, changeover, members_only_name};
 use crate::membership::{leaving, stored_seeds};
 use crate::message::{Note, NoteBody};
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
-use crate::node::Node;
 use crate::node::replica::Replica;
 use crate::seeds::founders::Founders;
 use crate::seeds::{SeedList, SeedName};
@@ -67,9 +64,15 @@ use crate::view::View;
 use crate::wire::WireVersion;
 use crate::wire::container::{self, Lineage};
 
-pub use crate::io::{CommandError, ForgetError, Input, MoveError, OrderError, Output, SeedsError, Update};
+pub use crate::io::{
+    CheckTarget, Command, CommandError, CommandResult, CommandToken, DropCause, ForgetError, FrameToken,
+    Input, MoveError, OrderError, Output, ProbeId, RoleCommand, SeedsError, Update, WatchId,
+};
+pub use crate::membership::past::Past;
 pub use crate::membership::seed_plan::Target;
+pub use crate::node::Node;
 pub use crate::snapshot::Memo;
+pub use crate::time::timer::WakeReason;
 pub use rejoin::FLAPS_WITHIN;
 #[cfg(feature = "runtime")]
 pub(crate) use restart::Stored;

@@ -339,7 +339,7 @@ impl DropCause {
 pub enum Command {
     /// Set the addresses to which the seeds' host names resolve. Send it again when they change.
     SeedAddresses(Vec<(SeedName, SocketAddr)>),
-    /// Leave gracefully; ends with [`Event::Stopped`].
+    /// Leave gracefully; ends with [`Output::Ended`] or [`Output::Stopped`].
     Leave,
     /// Stop at once, without notifying other members.
     Abort,
@@ -349,7 +349,7 @@ pub enum Command {
         member: MemberId,
     },
     /// Check a member; the result comes as
-    /// [`Output::CommandDone`](crate::protocol::Output::CommandDone).
+    /// [`Output::CommandDone`].
     Check {
         /// Identifies the command in its result.
         token: CommandToken,
@@ -363,7 +363,7 @@ pub enum Command {
         /// Why, in the user's words; cut off after 512 bytes.
         reason: String,
     },
-    /// Add or remove one seed; see [`Node::refuses_seeds`](crate::protocol::Node::refuses_seeds).
+    /// Add or remove one seed; see [`Node::refuses_seeds`](crate::engine::Node::refuses_seeds).
     ChangeSeeds {
         /// The seed to add or remove.
         change: SeedChange,

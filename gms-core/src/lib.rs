@@ -93,12 +93,10 @@ pub mod protocol;
 pub mod replicas;
 pub mod roles;
 pub mod seeds;
-#[cfg(feature = "runtime")]
 pub mod transport;
 pub mod view;
 pub mod wire;
 
-mod compat;
 mod facts;
 mod health;
 mod io;

@@ -30,8 +30,8 @@ use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, S
 use crate::followers::roster::Roster;
 use crate::health::early_warning::EarlyWarning;
 use crate::io::outbox::Outbox;
-use crate::io::{Command, DropCause, Input, Output, Update, WatchId};
-use crate::member::{Member, MemberId};
+use crate::io::{Command, DropCause, Input, Output, Update};
+use crate::member::Member;
 use crate::membership::bootstrap::FirstView;
 use crate::membership::joining::{JoinOutcome, Joining};
 use crate::membership::past::Past;
@@ -51,11 +51,8 @@ use in_view::{End, InView};
 
 /// The protocol state machine of one member, from joining to stopping.
 ///
-/// Time and randomness are arguments, so the same inputs give the same outputs.
-///
-/// `handle_*` methods take inputs, and `poll_*` methods return the results. After each
-/// `handle_*` call, drain [`Node::poll_output`] to the end, then ask [`Node::poll_timeout`] when to
-/// call [`Node::handle_timeout`]. `docs/guide/extending.md` shows a whole loop.
+/// An [`Engine`](crate::engine::Engine) drives it, and lends it out for reading. The hidden methods
+/// let benchmarks and tests run one alone, which then lacks the engine's guarantees.
 #[derive(Debug)]
 pub struct Node {
     config: Config,
@@ -112,8 +109,8 @@ impl Node {
     /// Creates a node that starts to join. Without seeds in `config`, it is its own only seed.
     ///
     /// `me.id` must be new and come from the system's randomness. `past` is [`Node::past`] of the
-    /// previous node, or the default for the first. `seed` feeds backoffs and request ids. Call
-    /// [`Node::set_unix_time`] and [`Node::handle_timeout`] next.
+    /// previous node, or the default for the first. `seed` feeds backoffs and request ids. Pass
+    /// the wall clock and a timeout next.
     ///
     /// # Errors
     ///
@@ -122,6 +119,7 @@ impl Node {
     /// # Panics
     ///
     /// If `me` is malformed ([`Member::fault`]); check it before.
+    #[doc(hidden)]
     pub fn new(
         mut config: Config,
         mut me: Member,
@@ -305,7 +303,7 @@ impl Node {
     ///
     /// Call it before the first input or timeout, and then periodically. A new cluster derives its
     /// first fencing token from this clock.
-    pub fn set_unix_time(&mut self, now: Timestamp, unix_us: u64) {
+    pub(crate) fn set_unix_time(&mut self, now: Timestamp, unix_us: u64) {
         let clock = WallClock::new(unix_us, now);
         match &mut self.phase {
             Phase::Joining(joining) => joining.joiner.clock = clock,
@@ -322,7 +320,8 @@ impl Node {
     }
 
     /// Handles one input. `now` must not be before that of an earlier call.
-    pub(crate) fn step(&mut self, now: Timestamp, input: Input) {
+    #[doc(hidden)]
+    pub fn step(&mut self, now: Timestamp, input: Input) {
         if let Input::Update(update) = input {
             return self.update(now, update);
         }
@@ -424,16 +423,7 @@ impl Node {
         }
     }
 
-    /// Returns the member that must respond to the handshake of `watch`, the connection that this
-    /// member holds to its ring successor to notice a crash.
-    pub(crate) fn handshake_of(&self, watch: WatchId) -> Option<MemberId> {
-        match &self.phase {
-            Phase::InView(member) => member.health.handshake_of(watch),
-            Phase::Joining(_) | Phase::Stopped(..) => None,
-        }
-    }
-
-    /// When to call [`Node::handle_timeout`], and why; at once while output is not drained. `None`
+    /// When to pass [`Input::Timeout`], and why; at once while output is not drained. `None`
     /// after the end.
     pub fn poll_timeout(&self) -> Option<(Timestamp, WakeReason)> {
         if !self.outputs.is_empty() {

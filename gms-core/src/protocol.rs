@@ -1,29 +1,7 @@
-//! The protocol without I/O ("sans-IO"): for event loops of your own, simulators and tests.
+//! What members say to each other, and whom they say it to.
 //!
-//! [`Node`] is a state machine. It has no sockets, threads, clock or randomness: you tell it what
-//! arrived and what time it is, and it tells you what to send and when to call again.
-//! [`Gms`](crate::Gms) drives one for you, so most programs need nothing from this module.
-//! `docs/guide/extending.md` in the repository shows how to drive one yourself.
-//!
-//! ```text
-//!    datagrams, frames,    ┌──────────┐   datagrams, frames,
-//!    answered checks ─────▶│          │─────▶ checks to make
-//!    the time ────────────▶│   Node   │─────▶ when to call again, and why
-//!    commands ────────────▶│          │─────▶ events
-//!                          └──────────┘
-//! ```
-
-#[doc(inline)]
-pub use crate::compat::input::{Command, Input};
-#[doc(inline)]
-pub use crate::compat::output::Output;
-pub use crate::engine::rejoin::RejoinBackoff;
-pub use crate::membership::past::Past;
-pub use crate::model::proof::{NoProof, WatchReport};
-#[doc(inline)]
-pub use crate::node::Node;
-#[doc(inline)]
-pub use crate::time::timer::WakeReason;
+//! A program that drives the [`engine`](crate::engine) needs [`codec`] and [`message`]. The other modules
+//! serve tools that judge a cluster from outside, such as the simulator.
 
 /// Encodes and decodes messages.
 pub mod codec {
@@ -31,22 +9,10 @@ pub mod codec {
     pub use crate::message::codec::*;
 }
 
-/// What goes into a [`Node`].
-pub mod input {
-    #[doc(inline)]
-    pub use crate::compat::input::*;
-}
-
 /// The protocol's messages, with their senders and responses.
 pub mod message {
     #[doc(inline)]
     pub use crate::message::*;
-}
-
-/// What comes out of a [`Node`].
-pub mod output {
-    #[doc(inline)]
-    pub use crate::compat::output::*;
 }
 
 /// How votes are counted.

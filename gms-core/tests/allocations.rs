@@ -7,15 +7,14 @@ use std::time::Duration;
 use allocation_counter::{AllocationInfo, measure};
 use gms_core::config::Config;
 use gms_core::engine::roles::{ClaimCall, ClaimRelease};
-use gms_core::engine::{self, Engine, Setup, Update};
+use gms_core::engine::{Engine, Input, Node, Output, Past, Setup, Update};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
-use gms_core::protocol::input::{Input, ReplyHandle};
 use gms_core::protocol::message::{
     Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Head, Installation,
 };
-use gms_core::protocol::{Node, Output, Past};
 use gms_core::roles::{ClaimId, ClaimRequest, Order};
 use gms_core::seeds::{SeedList, SeedName};
+use gms_core::transport::ReplyHandle;
 use gms_core::view::{Founding, View};
 use gms_core::{RoleOptions, Timestamp};
 
@@ -76,7 +75,7 @@ impl Stage {
         let body = FrameBody::Install(Installation::Whole { view: Box::new(stage.view.clone()), rest });
         let frame = Frame { head: stage.head(1, 1), body };
         let input = Input::Frame { from: address(1), reply: ReplyHandle(1), received_at: now, frame };
-        stage.node.handle_input(now, input);
+        stage.node.step(now, input);
         stage.drain();
         stage
     }
@@ -97,7 +96,7 @@ impl Stage {
     /// Takes all outputs, and returns how many heartbeats are among them.
     fn drain(&mut self) -> usize {
         let mut heartbeats = 0;
-        while let Some(output) = self.node.poll_output() {
+        while let Some(output) = self.node.next_output() {
             let Output::Send { to, datagram } = output else { continue };
             let SocketAddr::V4(to) = to else { panic!("{to} is nobody's") };
             let newest = &mut self.sent[usize::from(to.ip().octets()[3])];
@@ -113,7 +112,7 @@ impl Stage {
         let took = measure(|| {
             while let Some((at, _)) = self.node.poll_timeout().filter(|_| sent == 0) {
                 self.now = self.now.max(at);
-                self.node.handle_timeout(self.now);
+                self.node.step(self.now, Input::Timeout);
                 sent += self.drain();
             }
         });
@@ -133,7 +132,7 @@ impl Stage {
             for (from, datagram) in arrivals {
                 self.now = self.now + Duration::from_micros(10);
                 let input = Input::Datagram { from, received_at: self.now, datagram };
-                self.node.handle_input(self.now, input);
+                self.node.step(self.now, input);
                 self.drain();
             }
         })
@@ -172,7 +171,7 @@ impl Host {
         let setup = Setup::new(config, Endpoint::single(address(1)));
         let now = Timestamp::from_millis(1_000);
         let mut host = Self { engine: Engine::new(now, setup, member(1).id, 1).expect("a valid setup"), now };
-        host.engine.handle(now, engine::Input::Update(Update::WallClock(1 << 50)));
+        host.engine.handle(now, Input::Update(Update::WallClock(1 << 50)));
         host.run(Duration::from_secs(10));
         for n in 0..jobs {
             let options = RoleOptions::new().schedule("0 0 1 1 *");
@@ -186,10 +185,10 @@ impl Host {
     fn run(&mut self, span: Duration) {
         let end = self.now + span;
         loop {
-            self.engine.handle(self.now, engine::Input::Timeout);
+            self.engine.handle(self.now, Input::Timeout);
             self.engine.advance(self.now);
             while let Some(output) = self.engine.poll_output(self.now) {
-                let engine::Output::Claim(id, Ok(state)) = output else { continue };
+                let Output::Claim(id, Ok(state)) = output else { continue };
                 let turns = state.turns.into_iter().map(|turn| (turn.role, turn.token)).collect();
                 self.engine.call_claim(self.now, id, ClaimCall::Renew(turns)).expect("the claim is open");
             }

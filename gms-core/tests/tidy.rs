@@ -141,7 +141,7 @@ fn the_program_reads_json_through_types() {
 
 #[test]
 fn transports_and_the_driver_hold_no_rule_of_the_protocol() {
-    let places = ["gms-core/src/runtime/driver", "gms-core/src/transport.rs", "gms-udp/src", "gms-quic/src"];
+    let places = ["gms-core/src/runtime/driver", "gms-core/src/transport", "gms-udp/src", "gms-quic/src"];
     let ruled = inside(product_files(), &places)
         .flat_map(|file| lines_with(&file.name, &file.product().to_lowercase(), &["suspect", "coordinator"]));
     expect_none("these words belong to the protocol, not here", ruled);

@@ -1,7 +1,7 @@
 //! A deterministic simulator that runs whole GMS clusters in one thread, in virtual time.
 //!
 //! A [`Scenario`] lists the members, the network and the faults. With the same random seed, it
-//! takes the same steps every time. [`World`] runs real [`Node`](gms_core::protocol::Node)s through
+//! takes the same steps every time. [`World`] runs real [`Node`](gms_core::engine::Node)s through
 //! it, and their messages pass through the real codec. Clocks, kernels, disks and the network are
 //! simulated.
 //!

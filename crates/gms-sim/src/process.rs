@@ -14,16 +14,14 @@ use std::time::Duration;
 use fastrand::Rng;
 use gms_api::convert::{LocalState, Survey};
 use gms_core::config::{Config, Timing};
-use gms_core::engine::{Engine, Input, Setup};
+use gms_core::engine::{Engine, Input, Node, Setup, WatchId};
 use gms_core::event::StopReason;
 use gms_core::followers::MemberList;
 use gms_core::member::{Endpoint, Member, MemberId};
-use gms_core::protocol::input::CheckHandle;
 use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
-use gms_core::protocol::output::WatchId;
-use gms_core::protocol::{Node, WatchReport};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::seeds::{SeedList, SeedName};
+use gms_core::transport::{CheckHandle, WatchReport};
 use gms_core::{Timestamp, View};
 
 use crate::clock::Clock;

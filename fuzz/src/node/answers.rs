@@ -6,10 +6,10 @@ use gms_core::Token;
 use gms_core::config::TimingOverrides;
 use gms_core::engine::Input;
 use gms_core::evidence::Finding;
-use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{
     Answers, Asked, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Installation, Membership,
 };
+use gms_core::transport::ReplyHandle;
 use gms_core::view::ViewId;
 
 use super::stage::{Question, Stage};

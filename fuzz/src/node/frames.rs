@@ -5,12 +5,12 @@ use gms_core::config::TimingOverrides;
 use gms_core::engine::Input;
 use gms_core::event::JoinRefusal;
 use gms_core::protocol::codec;
-use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{
     Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Head, Message, Note, NoteBody, Refusal,
     UnfinishedReason,
 };
 use gms_core::roles::Move;
+use gms_core::transport::ReplyHandle;
 use gms_core::view::{Digest, Expelled, ViewId};
 use gms_core::wire::WireVersion;
 

@@ -5,15 +5,14 @@ use std::hash::{DefaultHasher, Hash};
 use std::net::SocketAddr;
 
 use gms_core::Timestamp;
-use gms_core::engine::{Input, Output};
+use gms_core::engine::{Command, CommandToken, FrameToken, Input, Node, Output, ProbeId, WatchId};
 use gms_core::event::{Event, State};
 use gms_core::member::canonical;
-use gms_core::protocol::input::{CheckHandle, Command, CommandToken};
+use gms_core::protocol::codec;
 use gms_core::protocol::message::{
     Answers, Ballot, CheckAnswer, CheckRequest, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, FrameBody,
 };
-use gms_core::protocol::output::{FrameToken, ProbeId, WatchId};
-use gms_core::protocol::{Node, codec};
+use gms_core::transport::CheckHandle;
 use gms_core::view::ViewId;
 
 /// Most outputs of one call, at most eight members in a view: nothing is asked of everybody more than a few times over.

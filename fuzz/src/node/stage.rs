@@ -7,16 +7,14 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 use gms_core::config::{Config, HeartbeatRecipients, Timing, TimingOverrides};
-use gms_core::engine::{Engine, Input, Output, Setup, Update};
+use gms_core::engine::{Engine, FrameToken, Input, Node, Output, ProbeId, Setup, Update, WatchId};
 use gms_core::event::Event;
 use gms_core::member::{ClusterId, MemberId};
-use gms_core::protocol::Node;
-use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{
     AccusationId, Answers, Ballot, CheckId, Datagram, DatagramBody, Echo, Frame, FrameBody, Head,
     Installation, RequestId,
 };
-use gms_core::protocol::output::{Destination, FrameToken, ProbeId, WatchId};
+use gms_core::transport::{Destination, ReplyHandle};
 use gms_core::view::{Change, Founding, View, ViewId};
 
 use super::super::draw::Draw;

@@ -10,11 +10,10 @@ use gms_core::engine::{Engine, Input, Memo, Output, Setup, Target, Update};
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Endpoint, MemberId};
-use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::Message;
-use gms_core::protocol::output::Destination;
 use gms_core::replicas::{BootstrapProgress, ReplicaSetup};
 use gms_core::seeds::{SeedList, SeedName};
+use gms_core::transport::{Destination, ReplyHandle};
 
 use super::forge::{Forger, response_in};
 use super::judge::Judge;

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 use gms_core::config::{Config, HeartbeatRecipients, TimingOverrides};
+use gms_core::engine::{Input, Node, Output, Past};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
-use gms_core::protocol::input::{Input, ReplyHandle};
 use gms_core::protocol::message::{
     Answers, Datagram, DatagramBody, Decided, Echo, Frame, FrameBody, Head, Installation,
 };
-use gms_core::protocol::{Node, Output, Past};
 use gms_core::seeds::{SeedList, SeedName};
+use gms_core::transport::ReplyHandle;
 use gms_core::view::{Change, Founding, View};
 
 /// The real node's index in the member list.
@@ -74,7 +74,7 @@ impl Stage {
         });
         let frame = Frame { head: stage.heartbeat(0, 1).head, body };
         let input = Input::Frame { from: seed, reply: ReplyHandle(1), received_at: now, frame };
-        stage.node.handle_input(now, input);
+        stage.node.step(now, input);
         let mut greeted = Vec::new();
         stage.drain(|to, datagram| greeted.push((to, datagram.head.number)));
         for (to, number) in greeted {
@@ -132,7 +132,7 @@ impl Stage {
     /// Drains the node's outputs, passes the datagrams to `send`, and returns their number.
     pub fn drain(&mut self, mut send: impl FnMut(SocketAddr, &Datagram)) -> usize {
         let mut count = 0;
-        while let Some(output) = self.node.poll_output() {
+        while let Some(output) = self.node.next_output() {
             if let Output::Send { to, datagram } = output {
                 send(to, &datagram);
                 count += 1;
@@ -148,7 +148,7 @@ impl Stage {
             && let Some((at, _)) = self.node.poll_timeout()
         {
             self.now = self.now.max(at);
-            self.node.handle_timeout(self.now);
+            self.node.step(self.now, Input::Timeout);
             count += self.drain(&mut send);
         }
         count
@@ -171,7 +171,7 @@ impl Stage {
     pub fn receive(&mut self, from: usize, datagram: Datagram) {
         self.now = self.now + Duration::from_micros(1);
         let input = Input::Datagram { from: self.addresses[from], received_at: self.now, datagram };
-        self.node.handle_input(self.now, input);
+        self.node.step(self.now, input);
     }
 
     /// Whether the node has two-way contact with a majority, which shows that it processed

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use gms_api::convert::Names;
 use gms_core::Timestamp;
+use gms_core::engine::CheckTarget;
 use gms_core::event::Event;
 use gms_core::evidence::{ProbeOutcome, Reason};
 use gms_core::member::{ClusterId, ClusterTag, Endpoint, Member, MemberId, ShortId};
@@ -13,8 +14,8 @@ use gms_core::protocol::message::{
     Answers, CheckAnswer, CheckRequest, Datagram, DatagramBody, Echo, Flags, Frame, FrameBody, Head,
     RequestId,
 };
-use gms_core::protocol::output::{CheckTarget, Destination};
 use gms_core::trace::{StepKind, TraceSink as _, TraceStep};
+use gms_core::transport::Destination;
 use gms_core::view::ViewId;
 use gms_core::wire::WireVersion;
 use gms_http::daemon::LineSink;

@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use gms_api::convert::{Names, event_kind, stamp, variant_name};
+use gms_core::engine::CheckTarget;
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Member, MemberId, ShortId};
-use gms_core::protocol::input::SendFailure;
 use gms_core::protocol::message::{CheckAnswer, Datagram, Frame, FrameBody, Head};
-use gms_core::protocol::output::{CheckTarget, Destination};
 use gms_core::trace::{StepKind, TraceSink, TraceStep};
+use gms_core::transport::{Destination, SendFailure};
 use gms_http::daemon::{LineSink, Lines};
 use serde_json::Value;
 

@@ -13,10 +13,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use gms_core::Event;
 use gms_core::config::Config;
-use gms_core::engine::{Engine, Input, Output, Setup, Update};
+use gms_core::engine::{Engine, Input, Output, Setup, Update, WatchId};
 use gms_core::member::{Endpoint, MemberId};
 use gms_core::protocol::message::Message;
-use gms_core::protocol::output::WatchId;
 use gms_core::seeds::{SeedList, SeedName};
 
 mod sockets;

@@ -11,12 +11,11 @@ use std::time::Duration;
 
 #[cfg(target_os = "linux")]
 use gms_core::Timestamp;
-use gms_core::engine::Input;
+use gms_core::engine::{CheckTarget, Input};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::codec::{self, EncodeError};
-use gms_core::protocol::input::{CheckHandle, ReplyHandle, SendFailure, WatchEnd};
 use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX, Message};
-use gms_core::protocol::output::{CheckTarget, Destination};
+use gms_core::transport::{CheckHandle, Destination, ReplyHandle, SendFailure, WatchEnd};
 
 /// Sockets, and the way for threads to tell the loop what happened.
 pub(crate) struct Sockets {

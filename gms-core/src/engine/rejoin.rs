@@ -11,7 +11,7 @@
 //! Only the member's own removals count. It also rejoins after all seeds have restarted or its address
 //! has changed, which says nothing about its links.
 //!
-//! The event loop asks for the delay before it creates the next [`Node`](crate::protocol::Node).
+//! The event loop asks for the delay before it creates the next [`Node`](crate::engine::Node).
 //! T is the member timeout.
 
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl Removal {
 
 /// The waits of one process, over all its incarnations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct RejoinBackoff {
+pub(crate) struct RejoinBackoff {
     /// Incarnations in a row that were in no view.
     tries: u32,
     /// Consecutive flaps.
@@ -83,7 +83,7 @@ pub struct RejoinBackoff {
 
 impl RejoinBackoff {
     /// A process that was never excluded.
-    pub const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self {
             tries: 0,
             flaps: 0,
@@ -98,7 +98,7 @@ impl RejoinBackoff {
     }
 
     /// Whether the process was excluded and has not rejoined yet.
-    pub const fn is_out(&self) -> bool {
+    pub(crate) const fn is_out(&self) -> bool {
         self.is_out
     }
 
@@ -108,7 +108,7 @@ impl RejoinBackoff {
     }
 
     /// Records a successful join. Returns whether it is a rejoin.
-    pub const fn joined(&mut self, now: Timestamp) -> bool {
+    pub(crate) const fn joined(&mut self, now: Timestamp) -> bool {
         self.tries = 0;
         self.draws = 0;
         self.clashes = 0;
@@ -125,7 +125,7 @@ impl RejoinBackoff {
     /// The delay before rejoining after an incarnation ended for `reason`, or `None` to stay
     /// stopped. `rejoin` says whether the process rejoins after an exclusion, and `is_seed` whether
     /// it has a vote.
-    pub fn after(
+    pub(crate) fn after(
         &mut self,
         now: Timestamp,
         reason: &StopReason,

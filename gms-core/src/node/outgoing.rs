@@ -34,7 +34,8 @@ enum HeaderCounter {
 
 impl Node {
     /// Takes the next output. Once the queue is empty, frees the memory that a burst needed.
-    pub(crate) fn next_output(&mut self) -> Option<Output> {
+    #[doc(hidden)]
+    pub fn next_output(&mut self) -> Option<Output> {
         let output = self.outputs.pop_front();
         let kept = self.outputs_of_a_round.max(OUTPUTS_KEPT);
         if output.is_none() && self.outputs.capacity() > kept {
@@ -220,17 +221,6 @@ impl Node {
         for piece in pieces::cut(self.last_in_pieces, &message) {
             let Some((to, note)) = self.note_for(member, piece) else { return };
             self.outputs.push_back(Output::SendNoteInDatagram { to: to.addr, note });
-        }
-    }
-
-    /// Reports this member to `voter` as absent, so that its jobs and locks are taken away.
-    ///
-    /// This datagram replaces a [`NoteBody::Stuck`], which names a single
-    /// job or lock, if the driver can't send notes.
-    pub(crate) fn report_own_absence(&mut self, voter: ShortId) {
-        if let Some(voter) = self.view_in_place().and_then(|view| view.by_short(voter)).map(|m| m.id) {
-            self.out.datagram(voter, DatagramBody::absence_report(self.me.id));
-            self.drain_actions();
         }
     }
 

@@ -68,7 +68,7 @@ impl Node {
         self.turns.current(role)
     }
 
-    /// Why [`Command::MoveRole`](crate::protocol::Command::MoveRole) would be rejected now.
+    /// Why [`Command::MoveRole`](crate::engine::Command::MoveRole) would be rejected now.
     pub fn refuses_move(&self, role: &str, to: &MemberId) -> Option<MoveRefusal> {
         roles::can_move(self.view()?, role, to).err()
     }

@@ -4,8 +4,7 @@ mod leases;
 mod sharing;
 mod strangers;
 
-use crate::compat::input::{CheckHandle, Input, ReplyHandle};
-use crate::compat::output::{Destination, Output};
+use crate::io::{CheckHandle, ReplyHandle};
 use crate::testing::*;
 
 use super::*;
@@ -27,10 +26,10 @@ fn settled(me: u8) -> (Node, View) {
 fn configured_member_of_three(me: u8, mut config: Config) -> (Node, View) {
     let mut node = joiner(me, &mut config);
     let view = first_view(CLUSTER, 3, timing());
-    node.handle_input(at(1_000), frame(1, me, &view, 1, whole(&view)));
+    node.step(at(1_000), frame(1, me, &view, 1, whole(&view)));
     assert_eq!(node.view(), None, "nobody has heard it yet");
     let peer = if me == 1 { 2 } else { 1 };
-    node.handle_input(at(1_000), acking(peer, me, &view, 1));
+    node.step(at(1_000), acking(peer, me, &view, 1));
     assert_eq!(node.view().map(|v| v.id()), Some(view.id()));
     (node, view)
 }
@@ -87,7 +86,7 @@ fn datagram(from: u8, to: u8, view: &View, number: u64, body: DatagramBody) -> I
 
 /// Lets `input` arrive at `millis`, and returns what the node does at once.
 fn reply(node: &mut Node, millis: u64, input: Input) -> Vec<Output> {
-    node.handle_input(at(millis), input);
+    node.step(at(millis), input);
     drain(node)
 }
 
@@ -101,14 +100,14 @@ fn checked(node: &mut Node, cluster: ClusterId, target: MemberId) -> CheckAnswer
 }
 
 fn drain(node: &mut Node) -> Vec<Output> {
-    std::iter::from_fn(|| node.poll_output()).collect()
+    std::iter::from_fn(|| node.next_output()).collect()
 }
 
 /// Runs the node's own timers up to `end`: all that it does, with the time.
 fn run(node: &mut Node, end: u64) -> Vec<(Timestamp, Output)> {
     let mut done: Vec<_> = drain(node).into_iter().map(|output| (node.now, output)).collect();
     while let Some((due, _)) = node.poll_timeout().filter(|(due, _)| *due <= at(end)) {
-        node.handle_timeout(due);
+        node.step(due, Input::Timeout);
         done.extend(drain(node).into_iter().map(|output| (due, output)));
     }
     done
@@ -151,7 +150,7 @@ fn heartbeats(node: &mut Node, end: u64) -> Vec<(Timestamp, SocketAddr, u64)> {
             if let Input::Frame { received_at, .. } = &mut input {
                 *received_at = at(millis);
             }
-            node.handle_input(at(millis).max(node.now), input);
+            node.step(at(millis).max(node.now), input);
         }
     }
     outputs.into_iter().filter_map(heartbeat).collect()
@@ -196,7 +195,7 @@ fn a_restart_of_the_seeds_is_no_removal() {
         }
     }
     let excluded = Event::Excluded { view: view.id(), cause: ExclusionCause::MajorityRestarted };
-    let end = [excluded, Event::Stopped { reason: StopReason::LetGo }].map(Output::Event);
+    let end = [Output::Event(excluded), Output::Ended(StopReason::LetGo)];
     assert!(outputs.ends_with(&end), "{outputs:?}");
 }
 
@@ -205,8 +204,8 @@ fn end_among_silent_founders(is_local: bool, allows_few_voters: bool) -> Option<
     let mut node = joiner(0, &mut Config { allows_few_voters, ..Config::new("test") });
     node.set_local(is_local);
     let view = first_view(CLUSTER, 3, timing());
-    node.handle_input(at(1_000), frame(1, 0, &view, 1, whole(&view)));
-    node.handle_input(at(1_000), acking(1, 0, &view, 1));
+    node.step(at(1_000), frame(1, 0, &view, 1, whole(&view)));
+    node.step(at(1_000), acking(1, 0, &view, 1));
     let mut outputs = run(&mut node, 2_000).into_iter().map(|(_, output)| output);
     outputs.find_map(pick!(Output::Event(Event::Excluded { cause, .. }) => cause))
 }
@@ -231,10 +230,10 @@ fn a_joiner_ignores_answers_to_another_incarnation() {
     let admitted = FrameBody::Admitted { view: view.id(), giver: id(0), endpoint: member(0).endpoint };
     let mut node = joiner(2, &mut Config::new("test"));
     for body in [refused.clone(), admitted] {
-        node.handle_input(at(1_000), frame(1, 7, &view, 1, body));
+        node.step(at(1_000), frame(1, 7, &view, 1, body));
         assert_eq!((node.is_stopped(), node.dropped()), (false, Some(DropCause::OtherRecipient)));
     }
-    node.handle_input(at(1_000), frame(1, 2, &view, 1, refused));
+    node.step(at(1_000), frame(1, 2, &view, 1, refused));
     assert!(node.is_stopped());
 }
 
@@ -243,7 +242,7 @@ fn a_joiner_ignores_answers_to_another_incarnation() {
 fn a_member_without_contact_says_what_its_seeds_answer() {
     let mut node = joiner(2, &mut Config::new("test"));
     let view = first_view(CLUSTER, 3, timing());
-    node.handle_input(at(1_000), frame(1, 2, &view, 1, whole(&view)));
+    node.step(at(1_000), frame(1, 2, &view, 1, whole(&view)));
     assert_eq!((node.view(), node.status(at(1_000)).seeds.len()), (None, 3));
 }
 
@@ -252,7 +251,7 @@ fn a_member_without_contact_says_what_its_seeds_answer() {
 fn a_suspect_is_not_counted_as_in_contact() {
     let (mut node, _) = member_of_three(0);
     assert_eq!(node.status(at(1_000)).quorum.seeds_reachable, 3);
-    node.handle_input(at(1_000), Input::Command(Command::Suspect { member: id(2) }));
+    node.step(at(1_000), Input::Command(Command::Suspect { member: id(2) }));
     let quorum = node.status(at(1_000)).quorum;
     assert_eq!((quorum.seeds_reachable, quorum.unreachable.len()), (2, 1));
 }
@@ -285,7 +284,7 @@ fn after_a_view_members_take_turns_with_heartbeats() {
 fn turns_begin_when_watches_fail() {
     let (mut node, _) = configured_member_of_three(0, Config { take_turns: false, ..Config::new("test") });
     heartbeats(&mut node, 1_100);
-    node.step(node.now, crate::io::Input::Update(Update::StaggerHeartbeats(true)));
+    node.step(node.now, Input::Update(Update::StaggerHeartbeats(true)));
     assert_eq!(rounds(&mut node, 1_400), [at(1_200), at(1_200) + Duration::from_millis(200) / 3]);
 }
 
@@ -314,7 +313,7 @@ fn only_the_first_heartbeat_is_answered() {
 fn a_newer_view_is_asked_for() {
     let (mut node, view) = settled(1);
     let later = view.apply(&Change::empty(&view, id(0))).unwrap();
-    node.handle_input(at(1_010), heartbeat(0, 1, &later, 1));
+    node.step(at(1_010), heartbeat(0, 1, &later, 1));
     let asked = frames(run(&mut node, 1_100));
     assert_eq!(asked, [(at(1_030), addr(0), FrameBody::ViewRequest { held: view.id() })]);
 }
@@ -324,7 +323,7 @@ fn a_newer_view_is_asked_for() {
 fn a_member_without_the_base_asks() {
     let (mut node, view) = settled(1);
     let next = view.apply(&Change::empty(&view, id(0))).unwrap();
-    node.handle_input(at(1_010), frame(0, 1, &view, 1, install(Change::empty(&next, id(0)))));
+    node.step(at(1_010), frame(0, 1, &view, 1, install(Change::empty(&next, id(0)))));
     let asked = frames(run(&mut node, 1_010));
     assert_eq!(asked, [(at(1_010), addr(0), FrameBody::ViewRequest { held: view.id() })]);
     assert_eq!(node.view().map(|v| v.id()), Some(view.id()));
@@ -336,7 +335,7 @@ fn an_accepted_change_without_install_is_unfinished() {
     let (mut node, view) = settled(2);
     let ballot = ROUND_ZERO;
     let prepare = FrameBody::Prepare { ballot, change: Change::empty(&view, id(0)) };
-    node.handle_input(at(1_010), frame(0, 2, &view, 1, prepare));
+    node.step(at(1_010), frame(0, 2, &view, 1, prepare));
     let base = view.id();
     let vote = drain(&mut node).into_iter().find_map(sent_back);
     assert_eq!(vote, Some(FrameBody::Accepted { ballot, base }));
@@ -367,7 +366,7 @@ fn an_empty_change_finishes_a_view() {
     let (mut node, view) = settled(0);
     let why = UnfinishedReason::Fenced;
     let unfinished = FrameBody::Request(ChangeRequest::Unfinished { base: view.id(), why });
-    node.handle_input(at(1_010), frame(2, 0, &view, 1, unfinished));
+    node.step(at(1_010), frame(2, 0, &view, 1, unfinished));
     let said = frames(run(&mut node, 1_100));
     let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
     assert_eq!(said, [1, 2].map(|n| (at(1_010), addr(n), prepare.clone())));
@@ -426,10 +425,10 @@ fn a_joiner_refuses_a_view_without_successor() {
         let mut node = joiner(1, &mut Config::new("test"));
         let (seeds, token) = (next.seeds().clone(), next.token());
         let info = ClusterInfo { seeds, token, ..in_cluster(0, CLUSTER, 0, next.number()) };
-        node.handle_input(at(1_000), frame(0, 1, &next, 1, FrameBody::Coordinator(info)));
+        node.step(at(1_000), frame(0, 1, &next, 1, FrameBody::Coordinator(info)));
         let asked = frames(run(&mut node, 1_500));
         assert!(asked.iter().any(|(_, to, body)| *to == addr(0) && matches!(body, FrameBody::Join { .. })));
-        node.handle_input(at(1_500), frame(0, 1, &next, 2, body));
+        node.step(at(1_500), frame(0, 1, &next, 2, body));
         assert_eq!(matches!(node.phase, Phase::InView(_)), is_taken);
     }
 }
@@ -471,17 +470,17 @@ fn nothing_that_arrives_behind_a_shutdown_is_answered() {
     }
     // The driver reads all of these in one batch, and drains only then.
     for input in [Input::Command(Command::Abort)].into_iter().chain(arrivals(6)) {
-        node.handle_input(at(1_000), input);
+        node.step(at(1_000), input);
     }
-    node.handle_timeout(at(9_000));
-    assert_eq!(drain(&mut node), [Output::Event(Event::Stopped { reason: StopReason::Aborted })]);
+    node.step(at(9_000), Input::Timeout);
+    assert_eq!(drain(&mut node), [Output::Ended(StopReason::Aborted)]);
 }
 
 #[test]
 fn what_is_dropped_unread_has_a_cause() {
     let (mut node, view) = member_of_three(1);
     let mut dropped = |input| {
-        node.handle_input(at(1_010), input);
+        node.step(at(1_010), input);
         node.dropped().map(DropCause::name)
     };
     assert_eq!(dropped(heartbeat(0, 1, &view, 5)), None);
@@ -503,7 +502,7 @@ fn a_leaver_waits_for_a_majority_to_know() {
     let (next, decided) = leave(&view, &[2]);
     let install = [install(decided.change)];
     // Somebody who has not shown yet that it holds the view itself hands it on.
-    node.handle_input(at(1_010), frame(0, 1, &view, 2, install[0].clone()));
+    node.step(at(1_010), frame(0, 1, &view, 2, install[0].clone()));
     assert_eq!(node.view().map(|v| v.id()), Some(next.id()));
     drain(&mut node);
     let answers = |node: &mut Node, number, leaving| {

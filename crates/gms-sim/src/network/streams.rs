@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use gms_core::Timestamp;
-use gms_core::protocol::input::{CheckHandle, ReplyHandle};
-use gms_core::protocol::output::ProbeId;
+use gms_core::engine::ProbeId;
+use gms_core::transport::{CheckHandle, ReplyHandle};
 
 /// The most open handles of each kind. Beyond that the oldest close, as at a real listener.
 const HANDLES_MAX: usize = 4_096;

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
+use gms_core::engine::Command;
 use gms_core::member::HEALTH_TAG;
-use gms_core::protocol::Command;
 
 use crate::coverage::DEADLINES;
 use crate::network::Host;

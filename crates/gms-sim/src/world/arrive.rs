@@ -11,9 +11,9 @@ use std::time::Duration;
 use gms_core::engine::{Input, Update};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::codec;
-use gms_core::protocol::input::SendFailure;
 use gms_core::protocol::message::Message;
 use gms_core::trace::StepKind;
+use gms_core::transport::SendFailure;
 
 use crate::network::{PORT, StreamMode};
 use crate::process::{Process, Running};

@@ -7,11 +7,10 @@
 use std::time::Duration;
 
 use gms_core::Timestamp;
-use gms_core::engine::{Input, Shutdown};
+use gms_core::engine::{Command, Input, Shutdown};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::Endpoint;
-use gms_core::protocol::Command;
-use gms_core::protocol::input::WatchEnd;
+use gms_core::transport::WatchEnd;
 
 use crate::clock::DRIFT_PPM_MAX;
 use crate::network::{Host, Proxy, address};

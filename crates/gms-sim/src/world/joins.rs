@@ -5,8 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gms_core::engine::Input;
-use gms_core::protocol::Command;
+use gms_core::engine::{Command, Input};
 use gms_core::seeds::SeedList;
 
 use crate::network::{Host, address};

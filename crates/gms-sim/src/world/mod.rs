@@ -32,9 +32,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use gms_core::engine::{Input, Output};
+use gms_core::engine::{FrameToken, Input, Output, WatchId};
 use gms_core::member::MemberId;
-use gms_core::protocol::output::{FrameToken, WatchId};
 use gms_core::roles::ClaimState;
 use gms_core::trace::TraceSink;
 use gms_core::{ClaimError, Event, Timestamp, Token, View};

@@ -7,8 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use gms_core::engine::{Input, Target};
-use gms_core::protocol::Command;
+use gms_core::engine::{Command, Input, Target};
 use gms_core::seeds::{SeedChange, SeedList, SeedName, SeedProgress};
 use gms_core::{Timestamp, Token, View};
 

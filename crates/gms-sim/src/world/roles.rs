@@ -7,9 +7,8 @@
 use std::time::Duration;
 
 use gms_core::Token;
-use gms_core::engine::Input;
 use gms_core::engine::roles::{ClaimCall, ClaimRelease};
-use gms_core::protocol::Command;
+use gms_core::engine::{Command, Input};
 use gms_core::roles::ClaimId;
 
 use crate::client::PREFIX;

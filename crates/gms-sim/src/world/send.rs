@@ -11,13 +11,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gms_core::engine::{Input, Output};
+use gms_core::engine::{CheckTarget, FrameToken, Input, Output, ProbeId};
 use gms_core::event::StopReason;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::protocol::codec::{EncodeError, encode_datagram, encode_frame, encode_note};
-use gms_core::protocol::input::{CheckHandle, SendFailure, WatchEnd};
 use gms_core::protocol::message::{CheckAnswer, DATAGRAM_BYTES_MAX, Datagram};
-use gms_core::protocol::output::{CheckTarget, Destination, FrameToken, ProbeId};
+use gms_core::transport::{CheckHandle, Destination, SendFailure, WatchEnd};
 use gms_core::{Event, Timestamp, View};
 
 use crate::network::{Squatter, StreamMode, address, host_of};

@@ -5,8 +5,8 @@
 
 use gms_core::Event;
 use gms_core::engine::Output;
-use gms_core::protocol::output::Destination;
 use gms_core::trace::{StepKind, TraceStep};
+use gms_core::transport::Destination;
 
 use crate::coverage::Coverage;
 use crate::process::by_address;

@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use gms_core::Reunite;
 use gms_core::config::TimingOverrides;
-use gms_core::engine::{Input, Memo, Setup, Update, wait_for_seed_name};
-use gms_core::protocol::Command;
+use gms_core::engine::{Command, Input, Memo, Setup, Update, wait_for_seed_name};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;

@@ -9,11 +9,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gms_core::engine::Input;
-use gms_core::protocol::input::WatchEnd;
-use gms_core::protocol::output::WatchId;
-use gms_core::protocol::{NoProof, WatchReport};
+use gms_core::engine::{Input, WatchId};
 use gms_core::trace::StepKind;
+use gms_core::transport::{NoProof, WatchEnd, WatchReport};
 use gms_core::{MemberId, Timestamp};
 
 use crate::network::{Host, StreamMode, host_of};

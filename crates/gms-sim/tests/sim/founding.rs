@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
+use gms_core::engine::Command;
 use gms_core::event::SeedAnswer;
-use gms_core::protocol::Command;
 use gms_core::seeds::{SeedChange, SeedChangeRefusal};
 
 use crate::cluster::{T, after_power_cut, begin, empty, seed_list, seed_name};

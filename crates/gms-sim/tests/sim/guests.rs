@@ -2,7 +2,7 @@
 //!
 //! T is the member timeout. The first hosts are the *seeds*, which vote.
 
-use gms_core::protocol::Command;
+use gms_core::engine::Command;
 use gms_core::seeds::SeedChange;
 
 use crate::cluster::{T, begin, plain, seed_list, seed_name};

@@ -8,9 +8,8 @@
 use std::sync::Arc;
 
 use gms_core::Event;
+use gms_core::engine::{Command, CommandToken};
 use gms_core::event::{JoinRefusal, SeedAnswer, State, StopReason, ViewChange};
-use gms_core::protocol::Command;
-use gms_core::protocol::input::CommandToken;
 use gms_sim::network::address;
 
 use crate::cluster::{T, empty, events, formed, plain, stop_reason};

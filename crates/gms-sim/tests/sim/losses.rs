@@ -8,10 +8,9 @@
 //! counts the events of one kind on a host.
 
 use gms_core::config::HeartbeatRecipients;
+use gms_core::engine::{Command, RoleCommand};
 use gms_core::event::{Event, State};
 use gms_core::evidence::Verdict;
-use gms_core::protocol::Command;
-use gms_core::protocol::input::RoleCommand;
 
 use crate::cluster::{
     REMOVAL, T, begin, clear_log, datagrams_in, events, formed, plain, told, whole_views_by,

@@ -5,6 +5,7 @@
 //! seeds with `sweep`. `docs/testing.md` explains how to run them.
 
 mod agreement;
+mod bare_nodes;
 mod callers;
 mod clients;
 mod clocks;
@@ -38,7 +39,6 @@ mod planted;
 mod prompt;
 mod published;
 mod quiet;
-mod released;
 mod replicas;
 mod schedules;
 mod seeds;

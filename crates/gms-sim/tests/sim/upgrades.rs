@@ -6,8 +6,8 @@
 
 use std::cell::{Cell, RefCell};
 
+use gms_core::engine::Command;
 use gms_core::planted::{Planted, PlantedGuard, plant};
-use gms_core::protocol::Command;
 use gms_core::wire::{WireVersion, WireVersions};
 
 use crate::cluster::{T, begin, empty, plain};

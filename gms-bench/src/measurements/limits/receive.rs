@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gms_core::clock;
+use gms_core::engine::Input;
 use gms_core::protocol::codec::decode_datagram;
-use gms_core::protocol::input::Input;
 use gms_core::transport::{Incoming, Transport as _};
 use gms_net::batch;
 use gms_net::socket::RECEIVE_BUFFER_BYTES;
@@ -214,11 +214,11 @@ impl Member {
                 let Incoming::Datagram { from, received_at, bytes } = arrival else { continue };
                 let datagram = decode_datagram(&bytes).map_err(failed)?;
                 let input = Input::Datagram { from, received_at: received_at.min(stage.now), datagram };
-                stage.node.handle_input(stage.now, input);
+                stage.node.step(stage.now, input);
                 count += 1;
             }
             self.load.taken(count - before);
-            stage.node.handle_timeout(stage.now);
+            stage.node.step(stage.now, Input::Timeout);
             // The node's own heartbeats are discarded, but the fake members still acknowledge them.
             let mut number = 0;
             if stage.drain(|_, datagram| number = datagram.head.number) > 0 {

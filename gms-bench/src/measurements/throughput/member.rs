@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gms_core::clock;
+use gms_core::engine::Input;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
-use gms_core::protocol::input::Input;
 use gms_core::protocol::message::{Datagram, Echo};
 use gms_core::transport::{Incoming, Outgoing, Transport, TransportError};
 
@@ -107,14 +107,14 @@ impl Member {
             answer.head.recipient = datagram.head.sender;
             answer.head.echo = Some(Echo { number: datagram.head.number, age_us: 0 });
             let input = Input::Datagram { from, received_at: received_at.min(stage.now), datagram };
-            stage.node.handle_input(stage.now, input);
+            stage.node.step(stage.now, input);
             if stage.node.dropped().is_none() {
                 let start = buffer.len();
                 encode_datagram(answer, &mut buffer)?;
                 answers.push((from, start..buffer.len()));
             }
         }
-        stage.node.handle_timeout(stage.now);
+        stage.node.step(stage.now, Input::Timeout);
         stage.drain(|_, datagram| answer.head.number = datagram.head.number);
         let (count, bytes) = (answers.len() as u64, Bytes::from(buffer));
         outgoing.extend(answers.drain(..).map(|(to, range)| Outgoing { to, bytes: bytes.slice(range) }));

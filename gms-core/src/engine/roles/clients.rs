@@ -19,8 +19,8 @@
 //! their work dies with the member. The driver (the caller that does the I/O) takes each offer for
 //! them.
 //!
-//! A server gets all this from [`Gms::claim`](crate::Gms::claim). [`Clients`] is for those who
-//! drive a [`Node`] themselves.
+//! A server gets all this from [`Gms::claim`](crate::Gms::claim). A driver of the engine calls
+//! [`Engine::open_claim`](crate::engine::Engine::open_claim).
 
 mod claim;
 mod queue;
@@ -55,10 +55,7 @@ pub const CLAIMS_MAX: usize = 8_192;
 
 /// The claims that one member serves. Like its [`Node`], this is a state machine without I/O.
 ///
-/// Keep it across the incarnations of the process. After any calls to either machine, and at
-/// [`poll_timeout`](Self::poll_timeout), call [`advance`](Self::advance). Then drain
-/// [`poll_news`](Self::poll_news) and the node's outputs. Give the node no role commands for names
-/// that clients claim.
+/// The engine keeps it across the incarnations of the process, and advances it after each batch of inputs.
 #[derive(Debug, Default)]
 pub struct Clients {
     claims: BTreeMap<ClaimId, Claim>,
@@ -91,7 +88,7 @@ impl Clients {
     /// # Panics
     ///
     /// If `id` is in use.
-    pub fn open(
+    pub(crate) fn open(
         &mut self,
         now: Timestamp,
         node: &mut Node,
@@ -155,7 +152,7 @@ impl Clients {
     ///
     /// The claim has ended.
     //= docs/protocol.md#cl-6
-    pub fn renew(
+    pub(crate) fn renew(
         &mut self,
         now: Timestamp,
         node: &mut Node,
@@ -206,7 +203,7 @@ impl Clients {
     /// Releases the `named` turns, in which the client has stopped working. Returns those that it
     /// had.
     //= docs/protocol.md#cl-6
-    pub fn release(
+    pub(crate) fn release(
         &mut self,
         node: &mut Node,
         id: ClaimId,
@@ -228,7 +225,7 @@ impl Clients {
     /// Ends a claim whose work has stopped for certain: the client says so.
     /// Returns the turns that it had.
     //= docs/protocol.md#cl-4
-    pub fn close(&mut self, node: &mut Node, id: ClaimId) -> Vec<(String, Token)> {
+    pub(crate) fn close(&mut self, node: &mut Node, id: ClaimId) -> Vec<(String, Token)> {
         let leases = self.claims.get(&id).into_iter().flat_map(|claim| &claim.leases);
         let turns: Vec<_> = leases.map(|(role, lease)| (role.clone(), lease.token)).collect();
         self.release(node, id, &turns);
@@ -239,7 +236,7 @@ impl Clients {
     /// Ends a claim whose client may still be at work. Its turns pass on when their time has run
     /// out.
     //= docs/protocol.md#cl-4
-    pub fn abandon(&mut self, node: &mut Node, id: ClaimId) {
+    pub(crate) fn abandon(&mut self, node: &mut Node, id: ClaimId) {
         planted!(HangUpIsDeath => self.close(node, id););
         if self.claims.get(&id).is_some_and(|claim| !claim.request.kind.is_client) {
             // A task of this process keeps its claim for as long as it works.
@@ -259,7 +256,7 @@ impl Clients {
     }
 
     /// Takes the next claim that has an update: its state, or why it has ended.
-    pub fn poll_news(
+    pub(crate) fn poll_news(
         &mut self,
         now: Timestamp,
         node: &Node,
@@ -272,7 +269,7 @@ impl Clients {
     }
 
     /// When to call [`advance`](Self::advance), if nothing else happens.
-    pub fn poll_timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         self.timers.first().map(|(at, _)| *at).into_iter().chain(self.stopped.repeat_at).min()
     }
 
@@ -306,7 +303,7 @@ impl Clients {
     /// # Errors
     ///
     /// The claim has ended, or is for a lock or shards.
-    pub fn report(
+    pub(crate) fn report(
         &mut self,
         now: Timestamp,
         node: &Node,
@@ -364,7 +361,7 @@ impl Clients {
     /// # Errors
     ///
     /// The claim has ended, or has no schedule.
-    pub fn propose(
+    pub(crate) fn propose(
         &self,
         now: Timestamp,
         node: &mut Node,
@@ -390,7 +387,7 @@ impl Clients {
 
     /// Like [`close`](Self::close), for a client that is provably dead. The cluster remembers its
     /// job, even if no other client wants it.
-    pub fn close_dead(&mut self, node: &mut Node, id: ClaimId) -> Vec<(String, Token)> {
+    pub(crate) fn close_dead(&mut self, node: &mut Node, id: ClaimId) -> Vec<(String, Token)> {
         self.claims.entry(id).and_modify(|claim| claim.is_lost = true);
         self.close(node, id)
     }
@@ -423,7 +420,7 @@ impl Clients {
     }
 
     /// Handles expired timers and the effects of earlier calls.
-    pub fn advance(&mut self, now: Timestamp, node: &mut Node) {
+    pub(crate) fn advance(&mut self, now: Timestamp, node: &mut Node) {
         while let Some(&(_, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
             self.expire(now, node, id);
         }

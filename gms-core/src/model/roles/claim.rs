@@ -129,7 +129,7 @@ pub struct ClientTurn {
     pub handover_asked: bool,
     /// How far the schedule has come, if the claim has one.
     pub progress: Option<Progress>,
-    /// The [cluster time](crate::protocol::Node::cluster_time_ms) of this response, which decides
+    /// The [cluster time](crate::engine::Node::cluster_time_ms) of this response, which decides
     /// when runs are due.
     pub cluster_time_ms: Option<u64>,
     /// Lets the client release the turn at any member. `None` below wire version 4.

@@ -9,13 +9,13 @@ fn a_batch_changes_no_output_or_deadline() {
     for (number, now) in [(1, at(1_010)), (2, at(1_250)), (3, at(2_500))] {
         batched.begin_batch();
         for node in [&mut single, &mut batched] {
-            node.handle_input(now, heartbeat(1, 0, &view, number));
-            node.handle_input(now, heartbeat(2, 0, &view, number));
+            node.step(now, heartbeat(1, 0, &view, number));
+            node.step(now, heartbeat(2, 0, &view, number));
         }
         assert_eq!(drain(&mut batched), drain(&mut single));
         assert_eq!(batched.poll_timeout(), Some((now, WakeReason::Drain)));
-        single.handle_timeout(now);
-        batched.handle_timeout(now);
+        single.step(now, Input::Timeout);
+        batched.step(now, Input::Timeout);
         assert_eq!(drain(&mut batched), drain(&mut single));
         assert_eq!(batched.poll_timeout(), single.poll_timeout());
     }

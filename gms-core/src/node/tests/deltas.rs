@@ -23,8 +23,8 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
     let delta = next.shorten(&wishes(&next, 2, "a")).updated.remove(0);
     assert!(delta.is_delta());
     let request = FrameBody::Request(ChangeRequest::Update(Arc::clone(&delta)));
-    node.handle_input(at(1_010), frame(2, 0, &next, 2, request));
-    node.handle_input(at(1_010), frame(1, 0, &next, 2, install(first)));
+    node.step(at(1_010), frame(2, 0, &next, 2, request));
+    node.step(at(1_010), frame(1, 0, &next, 2, install(first)));
     let mut sent = sent(&mut node).into_iter();
     let proposed = sent.find_map(pick!((_, _, FrameBody::Prepare { change, .. }) => change.updated));
     assert_eq!(proposed, Some(vec![delta]));
@@ -38,12 +38,12 @@ fn a_member_with_a_wrong_base_takes_a_whole_view() {
     let base = view.apply(&wishes(&view, 1, "a")).unwrap();
     let change = wishes(&base, 2, "a");
     let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: base.shorten(&change) };
-    node.handle_input(at(1_010), frame(0, 1, &base, 2, prepare));
+    node.step(at(1_010), frame(0, 1, &base, 2, prepare));
     assert!(!drain(&mut node).iter().any(|output| matches!(output, Output::SendStream { .. })), "it voted");
     let next = base.apply(&change).unwrap();
-    node.handle_input(at(1_010), frame(0, 1, &next, 3, install(base.shorten(&change))));
+    node.step(at(1_010), frame(0, 1, &next, 3, install(base.shorten(&change))));
     assert!(sent(&mut node).contains(&(at(1_010), addr(0), FrameBody::ViewRequest { held: ViewId::NONE })));
     assert_eq!(node.view().unwrap().id(), base.id());
-    node.handle_input(at(1_010), frame(0, 1, &next, 4, whole(&next)));
+    node.step(at(1_010), frame(0, 1, &next, 4, whole(&next)));
     assert_eq!(**node.view().unwrap(), next);
 }

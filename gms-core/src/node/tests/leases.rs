@@ -9,6 +9,7 @@ fn events(outputs: Vec<(Timestamp, Output)>) -> Vec<(Timestamp, String)> {
         Output::Event(Event::ViewInstalled(change)) => Some((when, format!("view {}", change.view.id()))),
         Output::Event(Event::Isolated(_)) => Some((when, "isolated".into())),
         Output::Event(event) => Some((when, format!("{event:?}"))),
+        Output::Ended(reason) => Some((when, format!("ended: {reason:?}"))),
         _ => None,
     };
     outputs.into_iter().filter_map(event).collect()
@@ -32,9 +33,8 @@ fn a_lone_founder_acts_after_the_grace_period() {
     assert_eq!(events(run(&mut node, 60_000)), lines([(2_250, "LeaseStarted { token: Token(5000001) }")]));
     let lease = node.lease().expect("it may act");
     assert_eq!((lease.token, lease.until), (Token(5_000_001), Timestamp::FAR_FUTURE));
-    node.handle_input(at(60_000), Input::Command(Command::Leave));
-    let ended =
-        lines([(60_000, "LeaseEnded { token: Token(5000001) }"), (60_000, "Stopped { reason: Left }")]);
+    node.step(at(60_000), Input::Command(Command::Leave));
+    let ended = lines([(60_000, "LeaseEnded { token: Token(5000001) }"), (60_000, "ended: Left")]);
     assert_eq!(events(run(&mut node, 60_000)), ended);
     assert_eq!(node.lease(), None);
 }
@@ -45,11 +45,11 @@ fn a_node_ends_once() {
     let mut joining = joiner(0, &mut Config::new("test"));
     for (node, now) in [(&mut in_view, 1_900), (&mut joining, 1_000)] {
         run(node, now);
-        node.handle_input(at(now), Input::Command(Command::Abort));
+        node.step(at(now), Input::Command(Command::Abort));
         let events = events(run(node, now));
-        assert_eq!(events.last(), Some(&(at(now), "Stopped { reason: Aborted }".into())));
+        assert_eq!(events.last(), Some(&(at(now), "ended: Aborted".into())));
         for after in [Command::Abort, Command::Leave] {
-            node.handle_input(at(now), Input::Command(after));
+            node.step(at(now), Input::Command(after));
             assert_eq!(run(node, now), []);
         }
     }
@@ -64,7 +64,7 @@ fn a_lease_needs_an_ack_after_the_grace_period() {
     let last = run(&mut node, 1_800).into_iter().filter_map(to_m0).max().expect("it sends heartbeats");
     run(&mut node, 1_900);
     // Sent at 1.8 s, and the rest ends at 2.25 s.
-    node.handle_input(at(1_900), ack_of(&view, 1_900, 2, last));
+    node.step(at(1_900), ack_of(&view, 1_900, 2, last));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {
         Output::Send { to, datagram: Datagram { head, body: DatagramBody::HeartbeatRequest { .. } } } => {
@@ -76,7 +76,7 @@ fn a_lease_needs_an_ack_after_the_grace_period() {
     let sent: Vec<_> = asked.iter().map(|(when, to, _)| (*when, *to)).collect();
     assert_eq!(sent, [(at(2_250), addr(0)), (at(2_250), addr(1))], "it waits for no heartbeat");
     assert_eq!(node.lease(), None);
-    node.handle_input(at(2_260), ack_of(&view, 2_260, 3, asked[0].2));
+    node.step(at(2_260), ack_of(&view, 2_260, 3, asked[0].2));
     let lease = node.lease().expect("m0 has answered");
     assert_eq!((lease.token, lease.until), (view.token(), at(3_250)));
     let expected = lines([
@@ -96,17 +96,17 @@ fn a_lease_needs_an_ack_after_the_grace_period() {
 fn a_clock_that_stood_still_ends_the_lease() {
     let (mut node, view) = member_of_three(2);
     let sent = newest_to_m0(&run(&mut node, 2_250));
-    node.handle_input(at(2_260), ack_of(&view, 2_260, 1, sent));
+    node.step(at(2_260), ack_of(&view, 2_260, 1, sent));
     assert!(node.lease().is_some());
     run(&mut node, 2_260);
     let echo = Some(Echo { number: sent, age_us: 60_000_000 });
-    node.handle_input(at(2_290), with_head(ack_of(&view, 2_290, 2, sent), |head| head.echo = echo));
+    node.step(at(2_290), with_head(ack_of(&view, 2_290, 2, sent), |head| head.echo = echo));
     assert_eq!(node.lease(), None);
     let said = run(&mut node, 2_290);
     let sent = newest_to_m0(&said);
     let said: Vec<_> = events(said).into_iter().map(|(_, what)| what).collect();
     assert_eq!(said, ["Paused { lasted: 47.96s }", "isolated", "LeaseEnded { token: Token(1001) }"]);
-    node.handle_input(at(2_291), ack_of(&view, 2_291, 3, sent));
+    node.step(at(2_291), ack_of(&view, 2_291, 3, sent));
     assert!(node.lease().is_some_and(|lease| lease.number == 2), "m0 was asked at once");
 }
 

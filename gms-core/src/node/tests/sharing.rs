@@ -7,7 +7,7 @@ fn only_an_equal_view_is_shared() {
     let now = Timestamp::from_millis(1);
     let node = |n, config| {
         let mut node = Node::new(config, member(n), Past::default(), 1, now).expect("a valid configuration");
-        node.handle_timeout(now);
+        node.step(now, Input::Timeout);
         node
     };
     let mut founder = node(0, lone_config());

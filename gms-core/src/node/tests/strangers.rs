@@ -19,7 +19,7 @@ fn one_of_each_kind() -> Vec<Datagram> {
 /// The question of a process that knows the cluster's name and seeds, as it is sent and without its zeros.
 fn questions() -> [Datagram; 2] {
     let mut joiner = joiner(2, &mut Config::new("test"));
-    joiner.handle_timeout(at(1_000));
+    joiner.step(at(1_000), Input::Timeout);
     let question = drain(&mut joiner).into_iter().find_map(pick!(Output::Send { datagram, .. } => datagram));
     let question = question.expect("a joiner asks");
     let mut short = question.clone();
@@ -32,10 +32,10 @@ fn questions() -> [Datagram; 2] {
 /// Gives a datagram to `node` as that of a stranger. Returns how many bytes the stranger gets.
 fn answered(node: &mut Node, datagram: &Datagram) -> usize {
     // What it does anyway is no answer.
-    node.handle_timeout(node.now);
+    node.step(node.now, Input::Timeout);
     drain(node);
     let input = Input::Datagram { from: addr(9), received_at: at(1_000), datagram: datagram.clone() };
-    node.handle_input(node.now, input);
+    node.step(node.now, input);
     let bytes = drain(node).into_iter().map(|output| match output {
         Output::Send { to, datagram } => {
             assert_eq!(to, addr(9), "{datagram:?}");
@@ -84,7 +84,7 @@ fn a_member_that_is_behind_ignores_joiners() {
     for (now, question, answers) in
         [(1_099, &of_joiner, 50), (1_100, &of_joiner, 32), (1_100, &of_member, 50), (1_101, &of_joiner, 32)]
     {
-        node.handle_timeout(at(now));
+        node.step(at(now), Input::Timeout);
         assert_eq!((0..50).filter(|_| answered(&mut node, question) > 0).count(), answers, "at {now}");
     }
 }

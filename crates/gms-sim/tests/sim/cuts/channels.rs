@@ -6,7 +6,7 @@
 //!
 //! *Seeds* are the voting members. T is the member timeout.
 
-use gms_core::protocol::Command;
+use gms_core::engine::Command;
 
 use super::case::{Cluster, Cut, T, turn};
 use crate::*;

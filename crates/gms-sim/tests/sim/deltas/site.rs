@@ -14,10 +14,9 @@ use gms_core::engine::{Engine, Input, Output, Setup, Update};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::Endpoint;
 use gms_core::protocol::codec;
-use gms_core::protocol::input::ReplyHandle;
 use gms_core::protocol::message::{DATAGRAM_BYTES_MAX, Message};
-use gms_core::protocol::output::Destination;
 use gms_core::roles::{ClaimId, ClaimRequest, ClientTurn, Order, Outcome, Planner, Step};
+use gms_core::transport::{Destination, ReplyHandle};
 use gms_core::{MemberId, RoleOptions, Timestamp, Token, View};
 use gms_sim::network::{Host, address};
 

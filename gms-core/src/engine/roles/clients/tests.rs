@@ -1,6 +1,7 @@
 use super::*;
 use crate::config::Config;
-use crate::protocol::Past;
+use crate::io::Input;
+use crate::membership::past::Past;
 use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, RoleOptions, Unfit};
 use crate::testing::*;
 
@@ -30,10 +31,10 @@ impl Server {
     fn run(&mut self, span: Duration) {
         let end = self.now + span;
         loop {
-            self.node.handle_timeout(self.now);
+            self.node.step(self.now, Input::Timeout);
             self.clients.advance(self.now, &mut self.node);
             self.updates.extend(std::iter::from_fn(|| self.clients.poll_news(self.now, &self.node)));
-            while self.node.poll_output().is_some() {}
+            while self.node.next_output().is_some() {}
             if self.now == end {
                 return;
             }
@@ -203,7 +204,7 @@ fn an_abandoned_locks_turn_goes_to_no_client() {
     }
     while server.node.turn("job").is_none() {
         server.now = server.now + Duration::from_millis(1);
-        server.node.handle_timeout(server.now);
+        server.node.step(server.now, Input::Timeout);
     }
     let unmarked = server.node.turn("job").unwrap();
     assert!(!server.node.view().unwrap().is_client_turn("job"));
@@ -388,7 +389,7 @@ fn a_closed_group_wins_no_shard_back() {
     server.clients.stop_waiting(&mut server.node, id);
     server.clients.release(&mut server.node, id, &turns[..1]);
     // The node acts before the claims advance.
-    (0..3).for_each(|_| server.node.handle_timeout(server.now));
+    (0..3).for_each(|_| server.node.step(server.now, Input::Timeout));
     assert_eq!(server.node.me().roles[0].shards.as_ref().unwrap().busy, [0]);
     server.run(MOMENT);
     assert_eq!(server.turns(id), turns[1..]);

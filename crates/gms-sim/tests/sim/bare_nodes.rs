@@ -1,23 +1,21 @@
-//! Tests that a program can still drive `Node` through its released methods, as
-//! `gms-core/examples/drive` does.
+//! Tests of nodes without an engine, in a small loop with a perfect network.
 //!
-//! The simulator drives `Engine`, so these tests have their own small loop with a perfect network.
-//! It also lets a test edit a node's member record, to imitate a future release with unknown fields
-//! or wire versions.
+//! That lets a test edit a node's member record, to imitate a future release with unknown fields or
+//! wire versions.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use gms_core::config::Config;
+use gms_core::engine::{Command, Input, Node, Output, Past, ProbeId, Update};
 use gms_core::event::{State, StopReason};
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Endpoint, Member};
-use gms_core::protocol::input::{CheckHandle, ReplyHandle, SendFailure};
+use gms_core::protocol::codec;
 use gms_core::protocol::message::CheckAnswer;
-use gms_core::protocol::output::{Destination, ProbeId};
-use gms_core::protocol::{Command, Input, Node, Output, Past, codec};
+use gms_core::transport::{CheckHandle, Destination, ReplyHandle, SendFailure};
 use gms_core::wire::{WireVersion, WireVersions};
-use gms_core::{Event, MemberId, Timestamp};
+use gms_core::{MemberId, Timestamp};
 use gms_sim::network::{Host, address};
 
 use crate::cluster::seed_list;
@@ -66,9 +64,9 @@ impl Nodes {
             assert!(self.now < end, "{:?}", self.all.iter().map(Node::state).collect::<Vec<_>>());
             self.now = self.now + TICK;
             for host in 0..self.all.len() {
-                self.all[host].set_unix_time(self.now, self.now.as_nanos() / 1_000);
-                self.all[host].handle_timeout(self.now);
-                while let Some(output) = self.all[host].poll_output() {
+                self.all[host].step(self.now, Input::Update(Update::WallClock(self.now.as_nanos() / 1_000)));
+                self.all[host].step(self.now, Input::Timeout);
+                while let Some(output) = self.all[host].next_output() {
                     self.carry(host, output);
                 }
             }
@@ -112,11 +110,11 @@ impl Nodes {
                     if answer == CheckAnswer::Ok { ProbeOutcome::Ok } else { ProbeOutcome::Joining };
                 (Some(asker), Input::ProbeDone { probe, outcome })
             }
-            Output::Event(Event::Stopped { reason }) => return self.ends.push(reason),
+            Output::Ended(reason) => return self.ends.push(reason),
             _ => return,
         };
         if let Some(to) = to {
-            self.all[to].handle_input(self.now, input);
+            self.all[to].step(self.now, input);
         }
     }
 }
@@ -127,14 +125,14 @@ fn a_process_without_seeds_founds_at_once() {
     let mut nodes = Nodes::formed();
     nodes.start(&[], |_| {});
     let alone = &mut nodes.all[3];
-    alone.handle_timeout(nodes.now);
+    alone.step(nodes.now, Input::Timeout);
     assert_eq!((alone.view().map(|view| view.len()), alone.state()), (Some(1), State::Resting));
 }
 
 #[test]
 fn nodes_form_a_cluster_and_leave_it() {
     let mut nodes = Nodes::formed();
-    nodes.all[0].handle_input(nodes.now, Input::Command(Command::Leave));
+    nodes.all[0].step(nodes.now, Input::Command(Command::Leave));
     nodes.wait(|nodes| nodes.is_whole(2) && nodes.ends == [StopReason::Left]);
 }
 
