@@ -65,8 +65,8 @@ use crate::wire::WireVersion;
 use crate::wire::container::{self, Lineage};
 
 pub use crate::io::{
-    CheckTarget, Command, CommandError, CommandResult, CommandToken, DropCause, ForgetError, FrameToken,
-    Input, MoveError, OrderError, Output, ProbeId, RoleCommand, SeedsError, Update, WatchId,
+    CheckTarget, Command, CommandResult, CommandToken, DropCause, FrameToken, Input, Output, ProbeId,
+    RoleCommand, Update, WatchId,
 };
 pub use crate::membership::past::Past;
 pub use crate::membership::seed_plan::Target;

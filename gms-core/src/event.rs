@@ -19,6 +19,7 @@ use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::view::{Change, View, ViewId};
 
+pub(crate) mod misfit;
 mod search;
 pub(crate) mod status;
 mod view_change;
@@ -29,35 +30,9 @@ pub use status::{Delays, Lease, MemberRow, MemberStatus, SeedRow, State, Status}
 pub use view_change::{ExpelledMember, Removed, ViewChange};
 pub use warning::{SharedSeedName, Warning};
 
-pub use crate::message::JoinRefusal;
+pub use crate::message::refusal::JoinRefusal;
 
-/// A configuration mismatch that makes a peer incompatible with this member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-#[doc(alias = "mismatch")]
-pub enum Misfit {
-    /// The peer uses another transport.
-    #[error("speaks another transport")]
-    Transport,
-    /// The peer belongs to a cluster of another name.
-    #[error("belongs to a cluster of another name")]
-    Cluster,
-    /// One of the two rejects the other's certificate, or lacks one.
-    #[error("does not accept this member's certificate, or has none that this member accepts")]
-    Certificate,
-    /// The two have no cluster key in common, or only one of them has any.
-    #[error("does not have the same cluster key as this member")]
-    Key,
-    /// The peer's address is IPv4 and this member can use only IPv6, or the reverse.
-    #[error("uses an IP version (IPv4 or IPv6) over which this member can't reach it")]
-    Family,
-    /// The path to the peer carries small datagrams, but not those that the transport needs.
-    #[error("answers small packets, but the path drops the 1200-byte datagrams that QUIC needs")]
-    Mtu,
-    /// Neither has a key or certificates, and one does not admit the other's Unix user.
-    #[error("runs as another user, and one of the two members admits only its operators")]
-    User,
-}
+pub(crate) use misfit::Misfit;
 
 /// The id and name of the member that an event is about. It may have left the view.
 #[derive(Clone, PartialEq, Eq, Debug)]

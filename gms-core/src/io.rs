@@ -17,7 +17,7 @@ pub(crate) mod outbox;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-pub use crate::event::Misfit;
+pub use crate::event::misfit::Misfit;
 use crate::event::{Event, StopReason};
 use crate::evidence::{ProbeOutcome, Verdict};
 use crate::member::{Endpoint, MemberId, RecordFault};

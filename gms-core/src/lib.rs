@@ -119,22 +119,23 @@ struct Driving;
 
 #[doc(inline)]
 pub use event::Event;
+pub use followers::list::Departure;
+pub use io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
+pub use member::services::NamedService;
 #[doc(inline)]
-pub use member::{Member, MemberId, NamedService};
+pub use member::{Member, MemberId};
 pub use membership::replicas::Reunite;
+pub use model::roles::options::RoleOptions;
 pub use model::roles::refusals::ClaimError;
 pub use model::token::Token;
-#[doc(inline)]
-pub use roles::RoleOptions;
 #[cfg(feature = "runtime")]
 pub use runtime::state_dir::check_state_dir;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
-    Advertise, Builder, ClientClaim, CommandError, Departure, EventStream, ForgetError, Gms, Histogram,
-    JobError, JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, MoveError, Network,
-    NetworkError, OrderError, Reporter, Role, RoleError, SeedsError, ServingList, ServingStream, Shards,
-    StampedEvent, StartError, Stats, Turn, Watchdog, address, metrics, trace,
+    Advertise, Builder, ClientClaim, EventStream, Gms, Histogram, JobError, JobResult, JoinError, Lease,
+    Measured, MemberChange, MemberStream, Network, NetworkError, Reporter, Role, RoleError, ServingList,
+    ServingStream, Shards, StampedEvent, StartError, Stats, Turn, Watchdog, address, metrics, trace,
 };
 #[cfg(feature = "runtime")]
 #[doc(hidden)]

@@ -29,7 +29,7 @@ pub use crate::model::identity::{
 pub use crate::wire::extension::EXTENSION_BYTES_MAX;
 pub(crate) use delta::Shortened;
 pub use services::{
-    HEALTH_TAG, NamedService, SERVICE_TAG, SERVICES_MAX, ServiceFault, UNCHECKED_TAG, entry_in, has_service,
+    HEALTH_TAG, SERVICE_TAG, SERVICES_MAX, ServiceFault, UNCHECKED_TAG, entry_in, has_service,
     is_services_tag, named_service, named_services, service_in,
 };
 

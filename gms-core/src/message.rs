@@ -13,7 +13,7 @@ mod frame;
 mod head;
 mod ids;
 mod note;
-mod refusal;
+pub(crate) mod refusal;
 mod v2;
 mod zeros;
 
@@ -26,7 +26,7 @@ pub use head::{Echo, Flags, Head};
 pub use ids::{AccusationId, CheckId, RequestId};
 #[doc(hidden)]
 pub use note::{Note, NoteBody, QuietList};
-pub use refusal::JoinRefusal;
+pub(crate) use refusal::JoinRefusal;
 pub(crate) use v2::{MemberDatagram, MemberRequest};
 pub use zeros::Zeros;
 

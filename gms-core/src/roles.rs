@@ -41,7 +41,7 @@ pub use crate::model::roles::job::{
     Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
 };
 pub use crate::model::roles::label::label;
-pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, RoleOptions, SCHEDULE_BYTES_MAX};
+pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, SCHEDULE_BYTES_MAX};
 pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
 pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
 pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};

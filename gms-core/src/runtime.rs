@@ -51,8 +51,6 @@ mod warnings;
 mod watchdog;
 mod watchdog_state;
 
-pub use crate::followers::list::Departure;
-pub use crate::io::{CommandError, ForgetError, MoveError, OrderError, SeedsError};
 pub use address::advertise::Advertise;
 pub use address::network::{Network, NetworkError};
 pub use builder::Builder;

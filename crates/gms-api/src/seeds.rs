@@ -4,7 +4,8 @@
 //! *recovers* a cluster of seeds, and *bootstraps* one of replicas.
 
 use gms_core::diagnosis::Mismatch;
-use gms_core::event::{Misfit, SeedAnswer};
+use gms_core::event::SeedAnswer;
+use gms_core::transport::Misfit;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -22,7 +22,6 @@ const DEPARTURES_MAX: usize = 1024;
 /// Why a member was removed from the list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-#[cfg_attr(not(feature = "runtime"), expect(unreachable_pub, reason = "public with the feature only"))]
 pub enum Departure {
     /// It left gracefully.
     Left,

@@ -2,8 +2,8 @@
 //!
 //! The library's log and the API's events both tell of checks, drains and services. Both get them here, so they agree.
 
-use crate::member::services::{HEALTH_TAG, named_services};
-use crate::member::{Member, NamedService};
+use crate::member::Member;
+use crate::member::services::{HEALTH_TAG, NamedService, named_services};
 
 use super::serving::Service;
 

@@ -20,8 +20,7 @@ use gms_text::durable;
 use tokio::sync::oneshot;
 
 use crate::engine::Setup;
-use crate::member::NamedService;
-use crate::member::services::{named_services, with_services};
+use crate::member::services::{NamedService, named_services, with_services};
 
 const FILE: &str = "drains.gms";
 const HOST: &str = "host";

@@ -34,11 +34,11 @@ use tokio::sync::{mpsc, watch};
 
 use crate::clock;
 use crate::engine::roles::{OrderId, SessionId};
-use crate::engine::{CommandError, Engine, OrderError, Setup};
+use crate::engine::{Engine, Setup};
 use crate::event::{Event, State, StopReason};
 use crate::evidence::Verdict;
 use crate::followers::list::MemberList;
-use crate::io::{Command, CommandToken, Destination, Input, Output, Update};
+use crate::io::{Command, CommandError, CommandToken, Destination, Input, OrderError, Output, Update};
 use crate::member::{Member, MemberId};
 use crate::message::codec::{self, DecodeError};
 use crate::message::{DatagramBody, JoinRefusal, Message, Note};

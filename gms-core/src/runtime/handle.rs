@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::engine::{CommandError, SeedsError};
 use crate::event::{Delays, State, Status, StopReason, Warning};
 use crate::evidence::Verdict;
-use crate::io::Command;
+use crate::io::{Command, CommandError, SeedsError};
 use crate::member::{Member, MemberId};
 use crate::model::roles::refusals::ClaimError;
 use crate::runtime::errors::JoinError;

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
+use crate::engine::Stored;
 use crate::engine::shutdown::Shutdown;
-use crate::engine::{CommandError, ForgetError, MoveError, OrderError, SeedsError, Stored};
 use crate::event::{Status, Warning};
 use crate::evidence::Verdict;
-use crate::io::{Command, Update};
-use crate::member::{MemberId, NamedService};
+use crate::io::{Command, CommandError, ForgetError, MoveError, OrderError, SeedsError, Update};
+use crate::member::MemberId;
+use crate::member::services::NamedService;
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress};
 use crate::membership::seed_plan::Target;

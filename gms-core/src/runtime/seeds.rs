@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::engine::SeedsError;
+use crate::io::SeedsError;
 use crate::member::canonical;
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapProgress, ReplicaReport};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::io::CommandError;
-use crate::member::NamedService;
+use crate::member::services::NamedService;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::request::{Request, ServiceCall};

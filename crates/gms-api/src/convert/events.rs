@@ -7,13 +7,12 @@ use std::time::SystemTime;
 
 use gms_core::diagnosis::{OwnSettings, advice, is_outdated, misfit};
 use gms_core::event::{
-    ContactReport, Event as Core, ExclusionCause, LinkReport, QuorumReport, Removed, Search, SeedAnswer,
-    StopReason, Subject, ViewChange,
+    ContactReport, Event as Core, ExclusionCause, JoinRefusal, LinkReport, QuorumReport, Removed, Search,
+    SeedAnswer, StopReason, Subject, ViewChange,
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::followers::{new_check_result, new_drain, service_news};
 use gms_core::member::{HEALTH_TAG, Member, UNCHECKED_TAG, is_services_tag};
-use gms_core::protocol::message::JoinRefusal;
 use gms_core::view::View;
 
 use super::names::Names;

@@ -8,7 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use gms_api::EventKind;
-use gms_core::event::{Event, Misfit, Search, SeedAnswer, StopReason};
+use gms_core::event::{Event, Search, SeedAnswer, StopReason};
+use gms_core::transport::Misfit;
 use gms_udp::{Keys, Protection};
 
 use crate::args::{Place, RunArgs, TransportName};

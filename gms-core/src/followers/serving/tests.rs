@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::member::services::{CheckResult, with_services};
-use crate::member::{Endpoint, NamedService};
+use crate::member::Endpoint;
+use crate::member::services::{CheckResult, NamedService, with_services};
 use crate::testing::{at, changed, id, view_of};
 use crate::wire::container::ReplicaField;
 

@@ -4,9 +4,8 @@
 
 use std::sync::atomic::Ordering::SeqCst;
 
-use crate::engine::{CommandError, ForgetError, OrderError};
 use crate::event::{Status, StopReason, Warning};
-use crate::io::{Command, CommandResult, CommandToken, Input, Update};
+use crate::io::{Command, CommandError, CommandResult, CommandToken, ForgetError, Input, OrderError, Update};
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, has_service, is_services_tag};
 use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
 use crate::message::NoteBody;

@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 
 use crate::event::State;
 use crate::io::{Command, CommandError, Input};
-use crate::member::services::{CheckResult, named_services, service_in, with_services};
-use crate::member::{NamedService, ServiceFault};
+use crate::member::ServiceFault;
+use crate::member::services::{CheckResult, NamedService, named_services, service_in, with_services};
 use crate::runtime::request::{ServiceCall, Tags};
 use crate::time::Timestamp;
 

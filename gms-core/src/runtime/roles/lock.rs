@@ -4,8 +4,8 @@
 //! [`Turn`]: a guard for one term of ownership, with a fencing token.
 
 use crate::model::roles::claim::ClaimRequest;
+use crate::model::roles::options::RoleOptions;
 use crate::model::roles::refusals::ClaimError;
-use crate::roles::RoleOptions;
 use crate::runtime::handle::Gms;
 use crate::runtime::request::roles::ClaimHandle;
 use crate::runtime::roles::turn::Turn;

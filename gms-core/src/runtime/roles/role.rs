@@ -20,14 +20,13 @@ use tokio::task::JoinSet;
 
 use crate::clock;
 use crate::engine::roles::{ClaimCall, ClaimRelease};
-use crate::engine::{CommandError, ForgetError, MoveError, OrderError};
 use crate::event::StopReason;
+use crate::io::{CommandError, ForgetError, MoveError, OrderError};
 use crate::member::MemberId;
 use crate::model::roles::claim::ClaimRequest;
+use crate::model::roles::options::RoleOptions;
 use crate::model::roles::refusals::ClaimError;
-use crate::roles::{
-    MoveRefusal, Order, Progress, ROLES_MAX, Report, RoleOptions, appearance, is_role_name, shard_of,
-};
+use crate::roles::{MoveRefusal, Order, Progress, ROLES_MAX, Report, appearance, is_role_name, shard_of};
 use crate::runtime::alarm;
 use crate::runtime::errors::RoleError;
 use crate::runtime::handle::Gms;

@@ -11,12 +11,12 @@ use tokio::sync::watch;
 use super::cluster::{builder, start};
 use super::*;
 use crate::event::{ExclusionCause, ViewChange};
-use crate::followers::list::MemberList;
+use crate::followers::list::{Departure, MemberList};
 use crate::followers::serving::Service;
-use crate::member::services::HEALTH_TAG;
-use crate::member::{NamedService, RecordFault, ServiceFault};
+use crate::member::services::{HEALTH_TAG, NamedService};
+use crate::member::{RecordFault, ServiceFault};
 use crate::runtime::streams::events::EventSink;
-use crate::runtime::{Departure, EventStream, MemberChange, MemberStream, ServingStream};
+use crate::runtime::{EventStream, MemberChange, MemberStream, ServingStream};
 use crate::transport::Transport;
 
 impl MemberList {

@@ -7,9 +7,10 @@ use std::task::{Context, Poll, Waker};
 
 use super::cluster::{Running, builder, start};
 use super::*;
+use crate::io::MoveError;
 use crate::roles::MoveRefusal;
 use crate::runtime::request::Request;
-use crate::runtime::{MoveError, Role, Shards, Turn};
+use crate::runtime::{Role, Shards, Turn};
 use crate::trace::{StepKind, TraceSink, TraceStep};
 
 /// Three members with a lease, and the role that each has then asked for.

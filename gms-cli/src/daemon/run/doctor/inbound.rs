@@ -15,11 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use gms_api::client::Client;
 use gms_core::diagnosis::{JoinCause, OwnSettings};
+use gms_core::event::JoinRefusal;
 use gms_core::member::{Endpoint, Member};
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
-use gms_core::protocol::message::{
-    Answers, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Head, JoinRefusal,
-};
+use gms_core::protocol::message::{Answers, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Head};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::transport::{Destination, Incoming, Outgoing, Transport};
 use tokio::time::{interval, sleep};

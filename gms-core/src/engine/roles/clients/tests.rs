@@ -2,7 +2,8 @@ use super::*;
 use crate::config::Config;
 use crate::io::Input;
 use crate::membership::past::Past;
-use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, RoleOptions, Unfit};
+use crate::model::roles::options::RoleOptions;
+use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, Unfit};
 use crate::testing::*;
 
 const T: Duration = Duration::from_secs(5);
