@@ -133,13 +133,11 @@ pub use runtime::state_dir::check_state_dir;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
-    Advertise, Builder, ClientClaim, EventStream, Gms, Histogram, JobError, JobResult, JoinError, Lease,
-    Measured, MemberChange, MemberStream, Network, NetworkError, Reporter, Role, RoleError, ServingList,
-    ServingStream, Shards, StampedEvent, StartError, Stats, Turn, Watchdog, address, metrics, trace,
+    Advertise, AskError, Builder, ClientClaim, ClientSession, EventStream, Gms, Histogram, JobError,
+    JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, Network, NetworkError, Question,
+    Reporter, Role, RoleError, ServingList, ServingStream, Shards, StampedEvent, StartError, Stats, Turn,
+    Watchdog, address, metrics, trace,
 };
-#[cfg(feature = "runtime")]
-#[doc(hidden)]
-pub use runtime::{AskError, ClientSession, Question};
 #[doc(inline)]
 pub use time::Timestamp;
 #[cfg(feature = "runtime")]

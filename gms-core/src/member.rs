@@ -60,9 +60,7 @@ impl Endpoint {
     }
 }
 
-/// Who on a member's host can send it commands. Only the `gms` program sets this, and it may
-/// change in any release.
-#[doc(hidden)]
+/// Who on a member's host can send it commands. The `gms` program sets this.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Access {
@@ -258,7 +256,6 @@ impl Member {
     }
 
     /// Returns who on the member's host can send it commands, if the record says.
-    #[doc(hidden)]
     pub fn access(&self) -> Option<Access> {
         self.extension()
     }

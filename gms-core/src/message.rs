@@ -24,7 +24,6 @@ pub use datagram::{Answers, Asked, ClusterInfo, Datagram, DatagramBody, Membersh
 pub use frame::{Frame, FrameBody};
 pub use head::{Echo, Flags, Head};
 pub use ids::{AccusationId, CheckId, RequestId};
-#[doc(hidden)]
 pub use note::{Note, NoteBody, QuietList};
 pub(crate) use refusal::JoinRefusal;
 pub(crate) use v2::{MemberDatagram, MemberRequest};
@@ -40,7 +39,6 @@ pub const FRAME_BYTES_MAX: usize = 4 << 20;
 pub const SUSPECT_REQUESTS_PER_DATAGRAM: usize = 16;
 
 /// A message of any family.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Message {
     /// A datagram.

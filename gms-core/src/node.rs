@@ -717,7 +717,6 @@ impl Node {
     }
 
     /// Returns warnings about members that only datagrams or only streams reach.
-    #[doc(hidden)]
     pub fn channel_warnings(&self) -> Vec<crate::event::Warning> {
         match &self.phase {
             Phase::InView(member) => member.channels.warnings(&member.facts),

@@ -32,7 +32,6 @@ mod tracker;
 mod turns;
 
 pub use crate::facts::seat_clocks::owners_time;
-#[doc(hidden)]
 pub use crate::model::roles::candidacy::Trouble;
 pub use crate::model::roles::candidacy::{Candidacy, Findings, Report, Unfit};
 pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
@@ -48,7 +47,6 @@ pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
 pub use crate::wire::roles::words::{Mistake, RUNS_AS};
 pub use crontabs::copy::CrontabCopy;
-#[doc(hidden)]
 pub use failover::{Failover, Majority, Outage};
 pub use keys::key_hash;
 pub use overview::{JobState, JobStatus};

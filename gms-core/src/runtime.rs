@@ -59,11 +59,8 @@ pub use handle::Gms;
 pub use lease::Lease;
 pub use observe::measures::{Histogram, Measured};
 pub use observe::stats::Stats;
-#[doc(hidden)]
 pub use questions::{AskError, Question};
-pub use roles::client::ClientClaim;
-#[doc(hidden)]
-pub use roles::client::ClientSession;
+pub use roles::client::{ClientClaim, ClientSession};
 pub use roles::role::{JobError, JobResult, Reporter, Role, Shards};
 pub use roles::turn::Turn;
 pub use serving::{ServingList, ServingStream};

@@ -166,7 +166,6 @@ impl Display for Mismatch {
 
 impl Misfit {
     /// What an operator can do if the network is the cause. `None` if a setting is.
-    #[doc(hidden)]
     pub const fn network_advice(self) -> Option<&'static str> {
         match self {
             Self::Family => Some(IP_VERSION_STEP),

@@ -131,7 +131,6 @@ impl Member {
     }
 
     /// Returns the names of the roles and groups that the member's own process asks for. Locks don't count.
-    #[doc(hidden)]
     pub fn own_roles(&self) -> impl Iterator<Item = &str> {
         let is_own = |kind: Kind| !kind.is_client && !kind.is_lock;
         let own = self.roles.iter().enumerate().filter(move |(index, _)| is_own(self.kind_at(*index)));
@@ -139,7 +138,6 @@ impl Member {
     }
 
     /// Returns whether the member asks for anything on behalf of a client.
-    #[doc(hidden)]
     pub fn has_clients(&self) -> bool {
         (0..self.roles.len()).any(|index| self.kind_at(index).is_client)
     }

@@ -129,7 +129,6 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
 /// # Errors
 ///
 /// [`EncodeError::TooLarge`]; `out` is as before.
-#[doc(hidden)]
 pub fn encode_note(note: &Note, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
     header::write(out, &note.head, Family::Note);
@@ -155,7 +154,6 @@ fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
 /// # Errors
 ///
 /// Fails if `bytes` is not a valid message.
-#[doc(hidden)]
 pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
     match header::family(bytes) {
         Family::Datagram => decode_datagram(bytes).map(Message::Datagram),

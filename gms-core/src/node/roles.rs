@@ -98,7 +98,6 @@ impl Node {
     }
 
     /// A warning for each schedule whose progress lies in the future.
-    #[doc(hidden)]
     pub fn future_schedules(&self, now: Timestamp) -> Vec<Warning> {
         let Phase::InView(member) = &self.phase else { return Vec::new() };
         member.future_schedules(now).collect()

@@ -91,14 +91,12 @@ impl<'a> Failover<'a> {
     }
 
     /// Counts a member neither as a voter nor as a standby.
-    #[doc(hidden)]
     pub fn add_absent(&mut self, member: MemberId) {
         self.doubted.insert(member);
         self.absent.insert(member);
     }
 
     /// Records that the link between two members fails.
-    #[doc(hidden)]
     pub fn add_cut(&mut self, one: MemberId, other: MemberId) {
         self.cuts.extend([(one, other), (other, one)]);
     }
@@ -275,7 +273,6 @@ impl<'a> NamedHost<'a> {
 
 impl View {
     /// Returns the members that have a candidate for any job.
-    #[doc(hidden)]
     pub fn job_hosts(&self) -> impl Iterator<Item = &Member> {
         let has_job = |member: &&Member| (0..member.roles.len()).any(|wish| !member.kind_at(wish).is_lock);
         self.records_having(Having::Roles).filter(has_job)
@@ -288,7 +285,6 @@ impl View {
     }
 
     /// Whether a job that had two hosts is left with one.
-    #[doc(hidden)]
     pub fn has_lost_standbys(&self, role: &str) -> bool {
         planted!(StandbysUncounted => return false);
         // Clients without labels appear to share their member's host, but may run on several. So

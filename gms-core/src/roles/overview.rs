@@ -188,7 +188,6 @@ impl View {
 
     /// The jobs whose owner, mark or reports may differ in `other`. Much cheaper than comparing
     /// every job.
-    #[doc(hidden)]
     pub fn jobs_changed<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
         let mut names = BTreeSet::new();
         for (one, other) in [(self, other), (other, self)] {

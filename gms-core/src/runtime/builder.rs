@@ -289,7 +289,6 @@ impl Builder {
     }
 
     /// Tells the other members who can command this one. It restricts nothing by itself.
-    #[doc(hidden)]
     pub const fn access(mut self, access: crate::member::Access) -> Self {
         self.setup.access = Some(access);
         self

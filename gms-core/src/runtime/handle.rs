@@ -493,7 +493,6 @@ impl Gms {
     /// # Errors
     ///
     /// See [`AskError`].
-    #[doc(hidden)]
     pub async fn ask(
         &self,
         member: MemberId,
@@ -530,7 +529,6 @@ impl Gms {
     /// member stops, or at the next call.
     ///
     /// Questions beyond 32 unread ones are dropped.
-    #[doc(hidden)]
     pub fn questions(&self) -> mpsc::Receiver<Question> {
         let (queue, questions) = mpsc::channel(questions::WAITING_MAX);
         let requests = self.inner.requests.clone();

@@ -19,7 +19,6 @@ mod roles;
 pub use publisher::Publisher;
 
 /// Largest view in which each member has a time series for every other member, job and service.
-#[doc(hidden)]
 pub const CONTACTS_VIEW_MAX: usize = 128;
 
 /// What a metric is, as Prometheus calls it.

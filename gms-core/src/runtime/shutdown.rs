@@ -49,7 +49,6 @@ impl Gms {
     }
 
     /// The wait of [`Self::shut_down`], without its limits.
-    #[doc(hidden)]
     pub async fn drain_and_wait(&self) {
         //= docs/protocol.md#rp-8
         self.parts().1.send(Request::Retire);

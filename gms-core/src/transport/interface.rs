@@ -233,7 +233,6 @@ pub trait Transport: Send + Sync + 'static {
     }
 
     /// Announces each new view. A transport whose send buffer runs short serves its members first.
-    #[doc(hidden)]
     fn note_view(&self, view: &Arc<View>) {
         let _ = view;
     }
@@ -254,7 +253,6 @@ pub trait Transport: Send + Sync + 'static {
     }
 
     /// Whether its network exists only in this process, where no second cluster can do harm.
-    #[doc(hidden)]
     fn is_in_memory(&self) -> bool {
         false
     }

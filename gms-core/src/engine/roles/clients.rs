@@ -47,7 +47,6 @@ use sessions::Sessions;
 use stopped::StoppedTurns;
 
 pub use claim::TurnDeadline;
-#[doc(hidden)]
 pub use sessions::{Renewal, Renewed, SessionId};
 
 /// Most claims that one member serves, including the locks that its own tasks hold or wait for.

@@ -54,7 +54,6 @@ pub struct Report {
     /// Whether a signal such as SIGSTOP has suspended the program.
     pub stopped: bool,
     /// The version of its crontab. Only for `gms cron`.
-    #[doc(hidden)]
     #[serde(skip)]
     pub crontab: Option<Arc<CrontabReport>>,
     /// What `gms` knows about the job on its host.

@@ -104,7 +104,6 @@ pub struct ClaimState {
 
 impl ClaimState {
     /// Whether a client that has just opened the claim should hear of this: an offer, or why none will come.
-    #[doc(hidden)]
     pub const fn ends_first_wait(&self) -> bool {
         // Every free lock is undecided for a moment.
         !self.turns.is_empty() || !matches!(self.obstacle, None | Some(ClaimError::Undecided))

@@ -364,7 +364,6 @@ impl Notice {
 
     /// Returns whether this only warns that a long run delays the next one. The worker creates such
     /// notices locally, and no progress has them.
-    #[doc(hidden)]
     pub const fn is_overdue(&self) -> bool {
         self.count == 0
     }

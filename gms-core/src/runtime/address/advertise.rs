@@ -88,7 +88,6 @@ pub(in crate::runtime) fn on_network(
 
 /// Chooses the address as a starting member does, for `gms doctor`. `seeds` has the addresses of
 /// each name. Also returns the source for [`Transport::send_from`](crate::Transport::send_from).
-#[doc(hidden)]
 pub fn choose_address(
     bound: SocketAddr,
     advertise: Option<Advertise>,

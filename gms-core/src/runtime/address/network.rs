@@ -62,7 +62,6 @@ pub enum NetworkError {
     #[error("can't list this host's interfaces ({0}): allow netlink sockets, or name an IP address")]
     System(String),
     /// The host name to advertise leads to no address that peers can use.
-    #[doc(hidden)]
     #[error("{0}")]
     HostName(String),
 }

@@ -51,7 +51,6 @@ impl Gms {
     /// # Errors
     ///
     /// Fails like [`Gms::claim`].
-    #[doc(hidden)]
     pub async fn claim_and_renew(
         &self,
         request: ClaimRequest,
@@ -111,7 +110,6 @@ impl Gms {
     }
 
     /// Starts a session, in which a client renews many claims at once.
-    #[doc(hidden)]
     pub fn session(&self) -> ClientSession {
         static SESSIONS: AtomicU64 = AtomicU64::new(0);
         let (id, requests) = (SessionId(SESSIONS.fetch_add(1, Ordering::Relaxed)), self.parts().1.clone());
@@ -155,7 +153,6 @@ pub struct ClientClaim {
 
 impl ClientClaim {
     /// Names the claim in a session.
-    #[doc(hidden)]
     pub fn id(&self) -> ClaimId {
         self.claim.id
     }

@@ -158,7 +158,6 @@ impl Gms {
     }
 
     /// Like [`Turn::cluster_time_ms`], for a caller that uses one clock for all its turns.
-    #[doc(hidden)]
     pub fn cluster_time_ms(&self) -> Option<u64> {
         self.parts().0.cluster_time_ms()
     }

@@ -196,7 +196,6 @@ impl View {
     }
 
     /// As [`View::role_mark`], without a copy, and also for a job that its crontab has hidden.
-    #[doc(hidden)]
     pub fn job_state(&self, role: &str) -> Option<&RoleMark> {
         self.remembered_job(role)?.mark.as_ref()
     }
@@ -269,7 +268,6 @@ impl View {
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
-    #[doc(hidden)]
     pub fn mark_rows(&self) -> &[Role] {
         &self.roles.as_slice()[..self.job_count()]
     }

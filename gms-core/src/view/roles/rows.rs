@@ -166,7 +166,6 @@ impl View {
     }
 
     /// Returns the roles whose owner is draining or was asked to hand them over.
-    #[doc(hidden)]
     pub fn handovers(&self) -> impl Iterator<Item = &Role> {
         let requested = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
         let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
@@ -174,7 +173,6 @@ impl View {
     }
 
     /// Whether a handover of this role waits by design: for a scheduled run, or for a lock's holder.
-    #[doc(hidden)]
     pub fn lets_work_finish(&self, role: &Role) -> bool {
         let run = self.job_state(&role.name).and_then(|mark| mark.progress?.running);
         run.is_some_and(|run| run.turn == self.turn_token(role)) || self.is_lock(&role.name)

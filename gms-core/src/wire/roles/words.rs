@@ -29,7 +29,6 @@ impl Trouble {
 
 impl Report {
     /// Returns the trouble that its detail names.
-    #[doc(hidden)]
     pub fn trouble(&self) -> Option<Trouble> {
         let detail = self.detail.as_ref()?;
         Trouble::ALL.into_iter().find(|trouble| detail.starts_with(trouble.words()))

@@ -130,7 +130,6 @@ impl Clients {
     }
 
     /// Whether a renewal of this session has nothing to wait for.
-    #[doc(hidden)]
     pub fn has_news(&self, id: SessionId) -> bool {
         self.sessions.open.get(&id).is_none_or(|session| session.is_replaced || !session.updates.is_empty())
     }
