@@ -250,7 +250,6 @@ pub struct Config {
     pub seeds: SeedList,
     /// The entry of `seeds` that names this process, and so gives it a vote. Needed only if the
     /// process can't reach itself under that name, as behind NAT.
-    #[doc(alias = "vote")]
     pub seat: Option<SeedName>,
     /// How long to try joining before failing with each seed's last response. Default: forever.
     pub join_timeout: Option<Duration>,
@@ -261,7 +260,6 @@ pub struct Config {
     /// Some transports notice a crash only when a datagram hits the closed port. If members send at
     /// different times, one of them hits it sooner. The cost is that each heartbeat wakes its
     /// receiver separately. The runtime sets this to suit the transport.
-    #[doc(alias = "stagger")]
     pub take_turns: bool,
     /// Whether `seeds` may start its first cluster with fewer than three entries. Default: no.
     ///

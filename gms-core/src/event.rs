@@ -138,7 +138,6 @@ pub enum StopReason {
     Excluded,
     /// The member abandoned its view by itself, for example because too many of the view's seeds
     /// have restarted, or because the seeds have formed another cluster.
-    #[doc(alias = "abandoned")]
     LetGo,
     /// The member was told to stop at once, or its own loop died.
     Aborted,
@@ -185,7 +184,6 @@ impl SeedAnswer {
 
     /// Returns whether this is a configuration mismatch, which lasts until one side restarts with
     /// other settings.
-    #[doc(alias = "mismatch")]
     pub const fn is_misfit(&self) -> bool {
         matches!(self, Self::OtherCluster(_) | Self::OtherSeeds(_) | Self::Replica | Self::Misfit(_))
     }
@@ -205,7 +203,6 @@ pub struct JoinFailure {
 /// What happened, in the order in which the member saw it. It prints as one line for a log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-#[doc(alias = "MembershipListener")]
 pub enum Event {
     /// The member is in a view for the first time.
     Joined {
@@ -213,7 +210,6 @@ pub enum Event {
         view: Arc<View>,
     },
     /// The member has installed a new view.
-    #[doc(alias = "memberDeparted")]
     ViewInstalled(Arc<ViewChange>),
     /// This member suspects another, or has received a suspect report.
     MemberSuspected {
@@ -258,7 +254,6 @@ pub enum Event {
         by: Subject,
     },
     /// The majority can't be reached.
-    #[doc(alias = "NetworkPartitionDetected")]
     QuorumLost(QuorumReport),
     /// The majority is reached again.
     QuorumRegained(QuorumReport),
@@ -267,7 +262,6 @@ pub enum Event {
     /// Two-way contact to a majority is back.
     Connected(ContactReport),
     /// This incarnation is out of the view.
-    #[doc(alias = "ForcedDisconnectException")]
     Excluded {
         /// The number of the view that it is not in.
         view: ViewId,

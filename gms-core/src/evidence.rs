@@ -22,7 +22,6 @@ use crate::member::MemberId;
 /// [`Evidence::more_accusations`].
 pub const ACCUSATIONS_MAX: usize = 8;
 /// Maximum number of removal votes listed in [`Evidence::fenced_by`].
-#[doc(alias = "removal vote")]
 pub const FENCES_MAX: usize = 32;
 
 /// Why a member was suspected or checked.
@@ -39,7 +38,6 @@ pub enum Reason {
     SilentBesideAnother,
     /// The suspect is silent, and is the coordinator (the leader) or ahead of the checker in the
     /// line to succeed it.
-    #[doc(alias = "succession")]
     InOffice,
     /// A fresh connection to its address was refused, and the reporter has no proof of death.
     Refused,
@@ -78,7 +76,6 @@ pub enum ProbeOutcome {
     /// Another incarnation responded.
     Other(MemberId),
     /// The target responded that its application is hung.
-    #[doc(alias = "hung")]
     Sick,
     /// The connection was refused (ECONNREFUSED and nothing else): no process listens there.
     Refused,
@@ -130,7 +127,6 @@ pub enum Verdict {
 }
 
 /// A suspect report: one member's statement that it suspects another.
-#[doc(alias = "suspect report")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Accusation {
     /// The reporting member.
@@ -202,7 +198,6 @@ pub struct Evidence {
     /// The check's conclusion about the suspect.
     pub verdict: Verdict,
     /// The members that gave a removal vote. Only a removal for silence needs these.
-    #[doc(alias = "removal vote")]
     pub fenced_by: Vec<MemberId>,
 }
 

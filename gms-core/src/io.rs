@@ -377,7 +377,6 @@ pub enum Command {
         lost: Vec<SeedName>,
     },
     /// Mark the application as hung or as recovered, according to its watchdog.
-    #[doc(alias = "hung")]
     SetSick(bool),
     /// Give this member other tags.
     SetTags(Vec<(String, String)>),

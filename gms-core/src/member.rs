@@ -78,7 +78,6 @@ impl Extension for Access {
 
 /// The record of a member: its id, and the attributes that others see.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(alias = "GMSMemberData")]
 pub struct Member {
     /// The id of this incarnation.
     pub id: MemberId,
@@ -87,7 +86,6 @@ pub struct Member {
     /// The addresses at which peers reach the member.
     pub endpoint: Endpoint,
     /// The member's vote: its name in the seed list, or `None` for a member that is not a seed.
-    #[doc(alias = "vote")]
     pub seat: Option<SeedName>,
     /// A hash of the seed list that the process was started with, to detect outdated settings.
     pub started_with: SeedsTag,

@@ -237,7 +237,6 @@ impl SeedList {
     }
 
     /// Returns the index of the seat (the vote) with this name.
-    #[doc(alias = "vote")]
     pub fn seat(&self, name: &SeedName) -> Option<usize> {
         self.names.binary_search(name).ok()
     }

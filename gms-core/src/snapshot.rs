@@ -37,7 +37,6 @@ pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
 
 /// A snapshot of what a member knows about its last cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[doc(alias = "snapshot")]
 pub struct Memo {
     /// The fencing token of the last view that the member installed.
     pub(crate) token: Token,
@@ -89,7 +88,6 @@ impl Memo {
 
     /// Returns the startup grace period: how long a new cluster must wait for the old leases to
     /// expire.
-    #[doc(alias = "startup grace period")]
     pub const fn rest(&self) -> Duration {
         self.rest
     }

@@ -111,7 +111,6 @@ pub struct ViewMember {
 /// An agreed, ordered member list with its number: join order, oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "Unindexed")]
-#[doc(alias = "GMSMembershipView")]
 pub struct View {
     id: ViewId,
     digest: Digest,
@@ -131,7 +130,6 @@ pub struct View {
 }
 
 /// The bootstrap parameters of a cluster: everything in its first view but the members.
-#[doc(alias = "bootstrap")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Founding {
     /// The new cluster's id.
@@ -168,7 +166,6 @@ impl View {
     /// # Errors
     ///
     /// [`ChangeError`]: a record is malformed, or two clash.
-    #[doc(alias = "bootstrap")]
     pub fn founding(founding: Founding, members: Vec<Member>) -> Result<Self, ChangeError> {
         let Founding { cluster, cluster_name, timing, epoch, seeds, founder: coordinator } = founding;
         let mut nobody = Self {
@@ -243,19 +240,16 @@ impl View {
     }
 
     /// Returns the number of votes (seats), including vacant ones.
-    #[doc(alias = "votes")]
     pub const fn seats(&self) -> usize {
         self.seeds.len()
     }
 
     /// Returns the voter in each seat, in the order of the seed list, or `None` for a vacant seat.
-    #[doc(alias = "voters")]
     pub fn holders(&self) -> impl Iterator<Item = Option<&Member>> {
         self.index.voters_by_seat().map(|position| position.map(|position| &*self.members[position].member))
     }
 
     /// Whether `id` is a voting member, that is, holds a seat.
-    #[doc(alias = "is_voter")]
     pub fn is_holder(&self, id: &MemberId) -> bool {
         self.voters_by_seat().flatten().any(|m| m.id == *id)
     }
@@ -281,13 +275,11 @@ impl View {
     }
 
     /// Counts the votes of the members for which `counts` returns true.
-    #[doc(alias = "votes")]
     pub fn seats_of(&self, mut counts: impl FnMut(&MemberId) -> bool) -> usize {
         self.voters_by_seat().flatten().filter(|m| counts(&m.id)).count()
     }
 
     /// Whether the members for which `counts` returns true have a majority of all votes.
-    #[doc(alias = "quorum")]
     //= docs/protocol.md#st-2
     pub fn is_majority(&self, counts: impl FnMut(&MemberId) -> bool) -> bool {
         quorum::is_majority(self.seats_of(counts), self.seats())
@@ -361,7 +353,6 @@ impl View {
     }
 
     /// Returns the index of `id` in the member list: 0 for the oldest.
-    #[doc(alias = "index")]
     pub fn place(&self, id: &MemberId) -> Option<usize> {
         self.index.place(id.short()).filter(|position| self.members[*position].member.id == *id)
     }
@@ -393,7 +384,6 @@ impl View {
 
     /// Returns the members that may coordinate, in order of succession. The coordinator comes
     /// first, then the other voters, oldest first.
-    #[doc(alias = "succession")]
     //= docs/protocol.md#st-8
     pub fn office(&self) -> impl Iterator<Item = &Member> {
         self.index.succession().map(|position| &*self.members[position].member)
@@ -401,7 +391,6 @@ impl View {
 
     /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no
     /// seat.
-    #[doc(alias = "succession")]
     pub fn office_place(&self, id: &MemberId) -> Option<usize> {
         self.voters().position(|m| m.id == *id)
     }

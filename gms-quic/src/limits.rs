@@ -102,7 +102,6 @@ pub struct Limits {
     pub half_frame: Duration,
     /// Handshake timeout for an incoming TCP connection, and the timeout for reading a check's
     /// request and for sending its response. Default 5 s each.
-    #[doc(alias = "handshake_timeout")]
     pub first_words: Duration,
     /// Time for the reader to respond to a check. Default 30 s.
     pub unanswered_check: Duration,

@@ -70,7 +70,6 @@ pub struct Limits {
     pub incoming_per_source: usize,
     /// Handshake timeout: the time for a new connection to state its purpose and send any check
     /// request. It also limits sending a check's response. Default 5 s, the default member timeout.
-    #[doc(alias = "handshake_timeout")]
     pub first_words: Duration,
     /// Time from the first byte of a frame to its last. Default 10 s: the largest frame at 0.4
     /// MB/s.

@@ -26,7 +26,6 @@ pub enum Verdict {
     /// Accept the connection after closing this older one, which has not sent a whole frame yet.
     Replace(usize),
     /// Reject the new connection: no older one can be evicted.
-    #[doc(alias = "Reject")]
     Refuse,
 }
 

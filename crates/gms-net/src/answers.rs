@@ -8,7 +8,6 @@ use std::time::Duration;
 use gms_core::Timestamp;
 
 /// A rate limiter for responses. A real peer that gets no response retries.
-#[doc(alias = "RateLimiter")]
 #[derive(Debug)]
 pub struct Answers {
     per_second: u32,

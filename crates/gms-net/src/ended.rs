@@ -11,7 +11,6 @@ use tokio::sync::Notify;
 pub const DROP_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A latch that is set once the thread has released its resources.
-#[doc(alias = "latch")]
 #[derive(Debug, Default)]
 pub struct Ended {
     is_set: Mutex<bool>,

@@ -4,7 +4,6 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 /// Size of a frame's header, the length prefix.
-#[doc(alias = "HEADER_BYTES")]
 pub const HEAD_BYTES: usize = 4;
 
 /// Smaller frames are copied out of the read buffer. Sharing the buffer would keep all of it alive,
@@ -18,7 +17,6 @@ pub struct BadLength;
 
 /// Returns the header (length prefix) for `frame`, or `None` if the frame is empty or longer than
 /// `max`.
-#[doc(alias = "header")]
 pub fn head(frame: &[u8], max: usize) -> Option<[u8; HEAD_BYTES]> {
     if frame.is_empty() || frame.len() > max {
         return None;

@@ -147,7 +147,6 @@ const BIND_AGAIN_AFTER: Duration = Duration::from_millis(25);
 /// # Errors
 ///
 /// Those of `bind`.
-#[doc(alias = "retry")]
 pub async fn patiently<T, E>(
     bind: impl Fn() -> Result<T, E>,
     is_in_use: impl Fn(&E) -> bool,

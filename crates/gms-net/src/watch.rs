@@ -72,7 +72,6 @@ pub fn connect_from(source: &Source, to: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Builds the handshake request for watching `member`.
-#[doc(alias = "request")]
 pub fn question(member: MemberId) -> Handshake {
     let mut question = Handshake::default();
     question[..16].copy_from_slice(member.as_bytes());

@@ -3,7 +3,6 @@
 /// A configuration mismatch that makes a peer incompatible with this member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
-#[doc(alias = "mismatch")]
 pub enum Misfit {
     /// The peer uses another transport.
     #[error("speaks another transport")]

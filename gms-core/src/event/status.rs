@@ -47,7 +47,6 @@ pub enum State {
     Joining,
     /// The cluster is in its startup grace period: no member may act until older leases have
     /// expired. Or a replica has changed clusters, and waits for its former members.
-    #[doc(alias = "startup grace period")]
     Resting,
     /// The member is in a cluster, and has a lease to act for it. A members-only cluster has no leases.
     Member,

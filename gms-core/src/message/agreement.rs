@@ -22,7 +22,6 @@ pub struct Ballot {
     /// The round.
     pub round: u32,
     /// The proposer's index in the base view's coordinator succession: 0 for the coordinator.
-    #[doc(alias = "index")]
     pub place: u32,
 }
 
@@ -39,7 +38,6 @@ impl PartialOrd for Ballot {
 }
 
 /// Why a voter rejects a ballot.
-#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Refusal {
     /// A higher ballot was promised.
@@ -60,7 +58,6 @@ pub enum UnfinishedReason {
 }
 
 /// The subject of a removal vote: a member that a proposer wants to remove for silence.
-#[doc(alias = "removal vote")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FenceTarget {
     /// The suspect.
@@ -90,7 +87,6 @@ pub enum Installation {
         /// The view.
         view: Box<View>,
         /// What remains of the cluster's startup grace period, in which no member may act.
-        #[doc(alias = "startup grace period")]
         rest: Duration,
     },
 }

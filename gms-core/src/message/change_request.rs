@@ -17,10 +17,8 @@ use super::UnfinishedReason;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum ChangeRequest {
     /// The sender wants to leave.
-    #[doc(alias = "LeaveRequestMessage")]
     Leave(MemberId),
     /// An operator wants a member removed.
-    #[doc(alias = "RemoveMemberMessage")]
     Remove(Expelled),
     /// The sender wants to update its own record.
     Update(Arc<Member>),

@@ -20,7 +20,6 @@ pub struct CheckRequest {
 }
 
 /// The response to a [`CheckRequest`].
-#[doc(alias = "response")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum CheckAnswer {
@@ -29,7 +28,6 @@ pub enum CheckAnswer {
     /// The responder is another incarnation, with this id.
     Other(MemberId),
     /// The responder is the target, but its application is hung or unhealthy.
-    #[doc(alias = "hung")]
     Sick,
     /// The responder is the target, but belongs to another cluster than the checker.
     Elsewhere,

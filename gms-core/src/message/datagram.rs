@@ -35,7 +35,6 @@ pub enum Answers {
     /// The heartbeat answers this request.
     Request(RequestId),
     /// The heartbeat acknowledges this suspect report.
-    #[doc(alias = "suspect report")]
     Accusation(AccusationId),
 }
 
@@ -55,7 +54,6 @@ pub struct SuspectRequest {
 /// The send time of a discovery request, on the requester's clock.
 ///
 /// The response repeats it, which shows how fresh that is. It is 0 in an unsolicited response.
-#[doc(alias = "request time")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Asked(pub u64);
 
@@ -69,7 +67,6 @@ pub struct ClusterInfo {
     /// The send time of the request to which this responds.
     pub asked: Asked,
     /// The sender's vote, as an index into `seeds`, or `None` if it is not a seed.
-    #[doc(alias = "vote")]
     pub seat: Option<u8>,
     /// The sender's seed list.
     pub seeds: SeedList,
@@ -114,13 +111,11 @@ pub struct Membership {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum DatagramBody {
     /// A sign of life, sent every `heartbeat_interval` and on request. It has no response.
-    #[doc(alias = "HeartbeatMessage")]
     Heartbeat {
         /// The request or suspect report that the heartbeat responds to, if any.
         answers: Answers,
     },
     /// Requests a heartbeat. The target responds if it is healthy.
-    #[doc(alias = "HeartbeatRequestMessage")]
     HeartbeatRequest {
         /// The incarnation asked.
         target: MemberId,
@@ -131,7 +126,6 @@ pub enum DatagramBody {
     },
     /// A suspect report, sent to the likely coordinators and to the suspects. The coordinator
     /// acknowledges it with a heartbeat that names the report. Live suspects send a heartbeat too.
-    #[doc(alias = "SuspectMembersMessage")]
     SuspectMembers {
         /// The report's id.
         accusation: AccusationId,
@@ -141,7 +135,6 @@ pub enum DatagramBody {
     },
     /// The coordinator's announcement that a suspect is alive. Being second-hand, it does not count
     /// as contact with that member. It has no response.
-    #[doc(alias = "FinalCheckPassedMessage")]
     FinalCheckPassed {
         /// The suspect that answered.
         member: MemberId,
@@ -168,7 +161,6 @@ pub enum DatagramBody {
         finding: Finding,
     },
     /// A discovery request to a seed. The response is [`DatagramBody::Coordinator`].
-    #[doc(alias = "FindCoordinatorRequest")]
     FindCoordinator {
         /// The name of the cluster that the joiner looks for.
         cluster_name: String,
@@ -182,7 +174,6 @@ pub enum DatagramBody {
         padding: Zeros,
     },
     /// The response to a discovery request.
-    #[doc(alias = "FindCoordinatorResponse")]
     Coordinator(Box<ClusterInfo>),
     /// Notifies a process that it is not in the sender's view. This is only a hint to fetch that
     /// view. It is rate limited, and has no response.

@@ -44,7 +44,6 @@ pub enum FrameBody {
     },
     /// Requests a voter's removal votes. It responds `Fenced`, `NotYet` or `Heard` for each
     /// suspect.
-    #[doc(alias = "removal vote")]
     Fence {
         /// The view whose successor is being decided.
         base: ViewId,
@@ -54,7 +53,6 @@ pub enum FrameBody {
         members: Vec<FenceTarget>,
     },
     /// Grants a removal vote, which stays in force until the next view.
-    #[doc(alias = "removal vote")]
     Fenced {
         /// The view in which the vote was requested.
         base: ViewId,
@@ -99,7 +97,6 @@ pub enum FrameBody {
     Coordinator(ClusterInfo),
     /// A join request. The coordinator responds with `Install`, `Admitted` or `JoinRefused`, and
     /// other members redirect with `Coordinator`. Seeds also exchange it to bootstrap a cluster.
-    #[doc(alias = "JoinRequestMessage")]
     Join {
         /// The name of the cluster to join.
         cluster_name: String,
@@ -111,7 +108,6 @@ pub enum FrameBody {
         seeds: SeedList,
     },
     /// Rejects a join request.
-    #[doc(alias = "JoinResponseMessage")]
     JoinRefused {
         /// Why the request was rejected.
         reason: JoinRefusal,
@@ -120,7 +116,6 @@ pub enum FrameBody {
     Request(ChangeRequest),
     /// Paxos phase 1a, which the literature calls *Prepare*: a new coordinator asks the voters for
     /// a promise. Answered by `Promised` or `Refused`.
-    #[doc(alias = "phase 1a")]
     Promise {
         /// The coordinator's ballot.
         ballot: Ballot,
@@ -130,7 +125,6 @@ pub enum FrameBody {
         base_digest: Digest,
     },
     /// Paxos phase 1b, which the literature calls *Promise*: a voter will accept no lower ballot.
-    #[doc(alias = "phase 1b")]
     Promised {
         /// The ballot promised.
         ballot: Ballot,
@@ -141,7 +135,6 @@ pub enum FrameBody {
     },
     /// Paxos phase 2a, which the literature calls *Accept*: the coordinator asks the voters to
     /// accept a change. Despite its name, this is not phase 1. Answered by `Accepted` or `Refused`.
-    #[doc(alias("Accept", "phase 2a"))]
     Prepare {
         /// The coordinator's ballot.
         ballot: Ballot,
@@ -149,7 +142,6 @@ pub enum FrameBody {
         change: Change,
     },
     /// Paxos phase 2b: a voter has accepted the change.
-    #[doc(alias("phase 2b", "ViewAckMessage"))]
     Accepted {
         /// The ballot accepted.
         ballot: Ballot,
@@ -157,7 +149,6 @@ pub enum FrameBody {
         base: ViewId,
     },
     /// A voter's rejection of a ballot, in either phase.
-    #[doc(alias = "rejected")]
     Refused {
         /// The rejected ballot.
         ballot: Ballot,
@@ -173,10 +164,8 @@ pub enum FrameBody {
         view: ViewId,
     },
     /// Delivers a view, from the coordinator or in reply to a request. Answered by `Installed`.
-    #[doc(alias("InstallViewMessage", "GetViewResponse"))]
     Install(Installation),
     /// Asks a member with a newer view to send it. Answered by `Install`.
-    #[doc(alias = "GetViewRequest")]
     ViewRequest {
         /// The number of the sender's current view.
         held: ViewId,

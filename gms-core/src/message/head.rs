@@ -15,7 +15,6 @@ pub struct Flags {
     /// The sender has no two-way contact with a majority of the voters.
     pub isolated: bool,
     /// The sender's application is hung or unhealthy.
-    #[doc(alias = "hung")]
     pub sick: bool,
     /// The sender is a coordinator that loses too much time to process pauses.
     pub paused: bool,
@@ -33,7 +32,6 @@ impl Flags {
 }
 
 /// An ack of the newest datagram received from the recipient.
-#[doc(alias("ack", "acknowledgement"))]
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Echo {
     /// The acknowledged sequence number.
@@ -43,7 +41,6 @@ pub struct Echo {
 }
 
 /// A message header. The default is that of a process in no cluster.
-#[doc(alias = "header")]
 #[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
 pub struct Head {
     /// The wire version of the message.

@@ -14,7 +14,6 @@ id_type! {
     /// Identifies a heartbeat request. It is random, so that an old response can't pass for new.
     RequestId
     /// Identifies one of a member's suspect reports.
-    #[doc(alias = "suspect report")]
     AccusationId
     /// Identifies one of a member's final checks, the last test of a suspect before its removal.
     CheckId

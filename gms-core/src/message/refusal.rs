@@ -8,7 +8,6 @@ use crate::config::TimingConflict;
 use crate::wire::{WireVersion, WireVersions};
 
 /// Why a join request was rejected.
-#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum JoinRefusal {
     /// The member asked belongs to another cluster.

@@ -19,7 +19,6 @@ pub fn is_name(text: &str) -> bool {
 
 /// One incarnation of a process: a 128-bit id picked at random on start. A restart is a new member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[doc(alias = "MemberIdentifier")]
 pub struct MemberId([u8; 16]);
 
 impl MemberId {

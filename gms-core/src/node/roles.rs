@@ -63,7 +63,6 @@ impl Node {
     /// Returns the token of this member's turn (term of ownership) in `role`, as of the last call.
     ///
     /// The turn is valid only as long as the lease.
-    #[doc(alias = "term")]
     pub fn turn(&self, role: &str) -> Option<Token> {
         self.turns.current(role)
     }

@@ -246,7 +246,6 @@ impl Builder {
     /// The entry must be in the list, with one exception for members that share their settings. With
     /// a [state directory](Self::state_dir), a member may name a host after itself, such as
     /// `gms-3.gms` for the member `gms-3`. It then has no vote until that entry is added.
-    #[doc(alias = "vote")]
     pub fn seat(mut self, name: impl Into<String>) -> Self {
         self.seat = Some(name.into());
         self

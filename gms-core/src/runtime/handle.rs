@@ -47,7 +47,6 @@ use crate::wire::{WireVersion, WireVersions};
 /// background. Call [`leave`](Self::leave) to wait for that. Streams and roles don't keep the
 /// member alive, so it logs a warning if you still follow its members or ask for a role.
 #[derive(Clone, Debug)]
-#[doc(alias("GMSMembership", "GMSHealthMonitor"))]
 pub struct Gms {
     inner: Arc<HandleState>,
 }

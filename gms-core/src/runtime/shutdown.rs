@@ -31,7 +31,6 @@ impl Gms {
     /// If you drop the future while it waits for jobs, the member stays, [drained](Self::drain). The
     /// leave itself can't be cancelled. Without jobs it starts at once, although a replica may then need
     /// seconds to hand over its vote. To keep the choice, call [`drain`](Self::drain) first.
-    #[doc(alias = "shutdown")]
     pub async fn shut_down(&self, grace: Duration) -> StopReason {
         let lease = Lease::current(self.parts().0);
         // The others would otherwise list a replica as leaving for ever, and never let it vote again.

@@ -46,7 +46,6 @@ impl fmt::Display for SeedProgress {
 }
 
 /// Why a change of the seed list was rejected.
-#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SeedChangeRefusal {
@@ -133,7 +132,6 @@ fn same_member(first: &SeedName, second: &SeedName) -> String {
 }
 
 /// Why a request to continue without lost seeds was rejected.
-#[doc(alias = "rejection")]
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryRefusal {

@@ -32,7 +32,6 @@ pub enum WakeReason {
     /// To close the window in which changes are collected, or to repeat a proposal's requests.
     Proposal,
     /// To vote for a suspect's removal, once it has been silent for long enough.
-    #[doc(alias = "removal vote")]
     Fence,
     /// To ask for a view that is missing.
     CatchUp,

@@ -149,7 +149,6 @@ pub struct TransportStats {
 /// run on any thread, and [`hand_over_io`](Self::hand_over_io), which runs before the runtime
 /// exists. If the member can't start, the caller's task runs [`close`](Self::close).
 #[async_trait]
-#[doc(alias("Messenger", "JGroupsMessenger"))]
 pub trait Transport: Send + Sync + 'static {
     /// Where peers reach this transport.
     fn endpoint(&self) -> Endpoint;

@@ -24,7 +24,6 @@ pub struct ClaimId(pub u64);
 
 /// A client's registration for a role, a lock or a share of a group of shards.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(alias = "registration")]
 pub struct ClaimRequest {
     pub(crate) name: String,
     pub(crate) shards: Option<u16>,
@@ -113,7 +112,6 @@ impl ClaimState {
 /// A term of ownership that a member offers to a client, or that the client has taken.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-#[doc(alias = "term")]
 pub struct ClientTurn {
     /// The name of the role. A shard's name ends with its number.
     pub role: String,

@@ -28,7 +28,6 @@ pub(crate) use orders::OrderStamps;
 /// none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(alias = "job state")]
 pub struct RoleMark {
     /// When the present turn began, or else when the last one ended, in milliseconds since 1970.
     pub since_ms: u64,
@@ -166,7 +165,6 @@ pub(crate) struct JobUpdate {
 // The order of the variants is on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(alias = "command")]
 pub enum Order {
     /// Requests one extra run, after any current one. If a scheduled run is due by then, it counts
     /// as that run.
@@ -331,7 +329,6 @@ impl Retry {
 /// delivered it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(alias = "notification")]
 pub struct Notice {
     /// The sequence number among the job's notices, from 1.
     pub number: u32,
@@ -481,7 +478,6 @@ impl Outcome {
 /// end a run. A [`Planner`](crate::roles::Planner) creates entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(alias = "job update")]
 pub struct Entry {
     /// The token of the owner's turn.
     pub turn: Token,

@@ -29,7 +29,6 @@ pub const WISHES_MAX: usize = 64;
 
 /// A member's request for a role or a group of shards.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[doc(alias = "role request")]
 pub struct RoleWish {
     /// The name of the role or group.
     pub role: String,

@@ -25,7 +25,6 @@ use crate::runtime::shared::roles::Guard;
 /// [`kill_if_late`](crate::RoleOptions::kill_if_late) has the kernel enforce the stop.
 /// `docs/job-guarantees.md` in the repository lists what exclusive ownership assumes.
 #[derive(Debug)]
-#[doc(alias = "term")]
 pub struct Turn {
     // Fields drop in this order, so the kill timer is off before the next owner may start.
     _guard: Option<Guard>,

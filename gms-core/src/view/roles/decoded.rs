@@ -134,7 +134,6 @@ impl View {
     }
 
     /// Returns the job state that the cluster keeps for a role.
-    #[doc(alias = "job state")]
     pub fn role_mark(&self, role: &str) -> Option<RoleMark> {
         self.job_state(role).filter(|mark| !mark.is_hidden()).cloned()
     }
@@ -143,7 +142,6 @@ impl View {
     ///
     /// A scheduled job, or a job whose last would-be owner crashed, keeps its state until an
     /// operator deletes it. [`View::roles`] may not list such jobs.
-    #[doc(alias = "job state")]
     pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
         self.remembered_jobs().filter_map(|job| {
             Some((job.role.as_str(), job.mark.as_ref().filter(|it| !it.is_hidden())?.clone()))

@@ -57,7 +57,6 @@ pub struct Move {
     /// The role's name.
     pub role: String,
     /// The term of ownership to end. A delayed request therefore can't affect a later term.
-    #[doc(alias = "term")]
     pub turn: Token,
     /// The member that should own the role next.
     pub to: MemberId,
@@ -137,7 +136,6 @@ impl View {
     }
 
     /// Returns the fencing token of the owner's term: the token of the view that made it the owner.
-    #[doc(alias = "term")]
     //= docs/protocol.md#ro-1
     pub const fn turn_token(&self, role: &Role) -> Token {
         Token(self.epoch.saturating_add(role.since.0))
