@@ -245,33 +245,13 @@ impl View {
     }
 
     /// Returns the voter in each seat, in the order of the seed list, or `None` for a vacant seat.
-    pub fn holders(&self) -> impl Iterator<Item = Option<&Member>> {
+    pub fn voters_by_seat(&self) -> impl Iterator<Item = Option<&Member>> {
         self.index.voters_by_seat().map(|position| position.map(|position| &*self.members[position].member))
     }
 
-    /// Whether `id` is a voting member, that is, holds a seat.
-    pub fn is_holder(&self, id: &MemberId) -> bool {
+    /// Whether `id` is a voter.
+    pub fn is_voter(&self, id: &MemberId) -> bool {
         self.voters_by_seat().flatten().any(|m| m.id == *id)
-    }
-
-    /// Returns the voter in each seat, or `None` for a vacant one.
-    pub(crate) fn voters_by_seat(&self) -> impl Iterator<Item = Option<&Member>> {
-        self.holders()
-    }
-
-    /// Returns the position of `id` in [`Self::voters`]: 0 for the coordinator.
-    pub(crate) fn succession_rank(&self, id: &MemberId) -> Option<usize> {
-        self.office_place(id)
-    }
-
-    /// Whether `id` votes on views.
-    pub(crate) fn is_voter(&self, id: &MemberId) -> bool {
-        self.is_holder(id)
-    }
-
-    /// Returns the voters in order of succession: the coordinator, then the others, oldest first.
-    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.office()
     }
 
     /// Counts the votes of the members for which `counts` returns true.
@@ -382,16 +362,15 @@ impl View {
         self.member(id).map_or_else(|| id.to_string()[..8].to_owned(), |m| m.name.clone())
     }
 
-    /// Returns the members that may coordinate, in order of succession. The coordinator comes
-    /// first, then the other voters, oldest first.
+    /// Returns the voters in order of succession: the coordinator, then the others, oldest first.
     //= docs/protocol.md#st-8
-    pub fn office(&self) -> impl Iterator<Item = &Member> {
+    pub fn voters(&self) -> impl Iterator<Item = &Member> {
         self.index.succession().map(|position| &*self.members[position].member)
     }
 
     /// The position of `id` in the succession order: 0 for the coordinator, `None` if `id` holds no
     /// seat.
-    pub fn office_place(&self, id: &MemberId) -> Option<usize> {
+    pub fn succession_rank(&self, id: &MemberId) -> Option<usize> {
         self.voters().position(|m| m.id == *id)
     }
 

@@ -335,7 +335,7 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
     let (me, mut views) = (gms.me().id, gms.watch_view());
     let owns_any = |view: &View| view.roles_of(me).next().is_some();
     let has_clients = |view: &View| view.roles().iter().any(|role| view.is_client_turn(&role.name));
-    if !gms.view().is_some_and(|view| owns_any(&view) || view.is_holder(&me) && has_clients(&view)) {
+    if !gms.view().is_some_and(|view| owns_any(&view) || view.is_voter(&me) && has_clients(&view)) {
         return;
     }
     let lease = gms.lease();

@@ -115,7 +115,7 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
 /// An alert needs both counts to tell a service that is down from one that is drained everywhere.
 fn service_metrics(status: &Status, health: &Health) -> [Metric; 2] {
     // To limit the time series of a large cluster, only its voters name every service.
-    let is_voter = status.view.as_ref().is_some_and(|view| view.is_holder(&status.me.id));
+    let is_voter = status.view.as_ref().is_some_and(|view| view.is_voter(&status.me.id));
     let services = (status.members.len() <= CONTACTS_VIEW_MAX || is_voter).then_some(&health.services);
     let gauge = |name, help, count: fn(&ServiceCount) -> usize| {
         let all = services.into_iter().flatten();

@@ -282,15 +282,15 @@ impl Truth {
         // A member may never have got the view that let it in.
         let informed = || before.members().iter().filter(|m| m.joined_in < before.id());
         let knew = || informed().filter_map(|m| process(&m.member.id));
-        let remembers = |holder: &Process| {
-            let stored = holder.engine.setup().stored_memo.as_ref();
+        let remembers = |voter: &Process| {
+            let stored = voter.engine.setup().stored_memo.as_ref();
             stored.is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
-                || knew().any(|it| (it.host, it.born_at) == (holder.host, holder.born_at))
+                || knew().any(|it| (it.host, it.born_at) == (voter.host, voter.born_at))
         };
         let founder = process(&view.coordinator().id).map(|it| it.engine.setup());
         if before.timing().member_timeout > view.timing().member_timeout
             && founder.is_some_and(|setup| setup.config.timing.member_timeout.is_none())
-            && !view.office().filter_map(|m| process(&m.id)).any(remembers)
+            && !view.voters().filter_map(|m| process(&m.id)).any(remembers)
         {
             self.timing_forgotten_until = now + before.timing().member_timeout;
         }

@@ -213,7 +213,7 @@ fn about_agreement(stage: &mut Stage<'_>, kind: usize, n: usize) -> FrameBody {
 
 /// A ballot: one of the node's, one that `n` may use, or any.
 fn ballot(stage: &mut Stage<'_>, n: usize) -> Ballot {
-    let place = stage.node().view().and_then(|view| view.office_place(&cast::id_of(n))).unwrap_or(9);
+    let place = stage.node().view().and_then(|view| view.succession_rank(&cast::id_of(n))).unwrap_or(9);
     let place = u32::try_from(place).expect("a small view");
     match stage.draw.below(4) {
         0 => stage.said.ballots.pick(&mut stage.draw).unwrap_or(Ballot { round: 0, place }),

@@ -229,7 +229,7 @@ impl LocalState {
             return false;
         }
         // A member that sends us no heartbeats shows no silence. Voters get everybody's.
-        let is_voter = self.status.view.as_ref().is_some_and(|it| it.is_holder(&self.status.me.id));
+        let is_voter = self.status.view.as_ref().is_some_and(|it| it.is_voter(&self.status.me.id));
         (is_voter || member.silent_for_ms > 0)
             && u128::from(member.silent_for_ms) < self.status.timing.heartbeat_interval.as_millis() * 2
             && !survey.speaks_against(&member.id)

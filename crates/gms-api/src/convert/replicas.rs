@@ -28,7 +28,7 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
         return is_personal.then_some(Voters { wanted, members: Vec::new(), vacant: 0, spares: 0 });
     };
     let electorate = view.electorate()?;
-    let mut members: Vec<_> = view.holders().flatten().map(|it| it.name.clone()).collect();
+    let mut members: Vec<_> = view.voters_by_seat().flatten().map(|it| it.name.clone()).collect();
     members.sort_unstable();
     let vacant = view.seats() - members.len();
     Some(Voters { wanted: electorate.wanted, members, vacant, spares: electorate.spares.len() })
@@ -36,7 +36,7 @@ pub(super) fn voters(status: &Status) -> Option<Voters> {
 
 /// Whether a member could be part of a majority, now or later.
 pub(super) fn may_vote(view: &View, member: &Member) -> bool {
-    ReplicaSetup::voters_of(member).is_some_and(|voters| voters > 0) || view.is_holder(&member.id)
+    ReplicaSetup::voters_of(member).is_some_and(|voters| voters > 0) || view.is_voter(&member.id)
 }
 
 /// Finds replicas that could restart an old cluster beside one that trusted DNS has started.
@@ -105,8 +105,8 @@ pub(super) fn reunited(reunion: &Reunion, members_only: bool) -> Warning {
 
 /// Returns a note on voters that are not spread as they should be, unless that is a problem.
 pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
-    let ips = || view.holders().flatten().map(|voter| voter.endpoint.addr.ip());
-    let zones = || view.holders().flatten().filter_map(|voter| voter.tag("zone"));
+    let ips = || view.voters_by_seat().flatten().map(|voter| voter.endpoint.addr.ip());
+    let zones = || view.voters_by_seat().flatten().filter_map(|voter| voter.tag("zone"));
     let (kind, what, next) = match &voters.members[..] {
         all if all.len() < voters.wanted && voters.spares > 0 => (
             "voters_changing",

@@ -157,13 +157,13 @@ fn planned_waits(view: &view::View) -> impl Iterator<Item = Warning> {
 /// A note on a host whose loss would stop the other members, even with all seeds running.
 fn single_point(view: &view::View) -> Option<Warning> {
     if view.seats() == 1 && view.len() > 1 {
-        let name = &view.holders().flatten().next()?.name;
+        let name = &view.voters_by_seat().flatten().next()?.name;
         let what = format!("{name} is the only voter, so the cluster stops when it fails.");
         let next = "stop all members, and start them with the same three hosts in --join, or with \
                     --join any:HOST if no host is permanent; if they have a --state-dir, use gms seeds set instead";
         return Some(warning("one_seed", &what, next));
     }
-    let ips = || view.holders().flatten().map(|seed| seed.endpoint.addr.ip());
+    let ips = || view.voters_by_seat().flatten().map(|voter| voter.endpoint.addr.ip());
     // Two seeds have their own note, and a cluster on loopback is only a trial.
     let ip = ips()
         .filter(|ip| view.seats() > 2 && !ip.is_loopback())
@@ -263,7 +263,7 @@ fn schedules(view: &view::View) -> Option<&'static str> {
 pub fn member(view: Option<&view::View>, row: &MemberRow) -> Member {
     let member = &row.member;
     // A seat is a vote. The one that a member names counts only if the view confirms it.
-    let seat = member.seat.as_ref().filter(|_| view.is_none_or(|v| v.is_holder(&member.id)));
+    let seat = member.seat.as_ref().filter(|_| view.is_none_or(|v| v.is_voter(&member.id)));
     let coordinates = view.is_some_and(|v| v.coordinator().id == member.id);
     Member {
         name: member.name.clone(),

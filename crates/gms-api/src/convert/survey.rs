@@ -288,7 +288,7 @@ fn members_to_check(status: &Status) -> Vec<(&MemberRow, Need)> {
     let hosts: BTreeSet<_> = view.job_hosts().map(|host| host.id).collect();
     let owners: BTreeSet<_> = view.roles().iter().filter_map(|role| role.member()).collect();
     let need = |id: &MemberId| {
-        if view.is_holder(id) {
+        if view.is_voter(id) {
             Need::Voter
         } else if !hosts.contains(id) {
             Need::Other
@@ -337,7 +337,7 @@ fn broken_links(
 /// Elsewhere they share one note, because some sites separate their non-voters on purpose.
 fn add_separations(status: &Status, reports: &[(&Member, &Report)], found: &mut Findings) {
     let Some(view) = status.view.as_deref() else { return };
-    let voters: Vec<_> = reports.iter().filter(|(by, _)| view.is_holder(&by.id)).map(|(_, it)| *it).collect();
+    let voters: Vec<_> = reports.iter().filter(|(by, _)| view.is_voter(&by.id)).map(|(_, it)| *it).collect();
     // If a voter misses it too, the fault lies with the host.
     let is_well = |name: &String| {
         !voters.is_empty()

@@ -107,7 +107,8 @@ impl Roster {
         self.lost.retain(|_, since| now.saturating_sub(*since) < MISSED_FOR);
         self.follow_leaves(change);
         let replaced = self.follow_seats(change);
-        let keeps_workers = self.file.is_some() && view.holders().flatten().any(|seed| seed.name == me);
+        let keeps_workers =
+            self.file.is_some() && view.voters_by_seat().flatten().any(|voter| voter.name == me);
         let new_workers = if keeps_workers { workers(view) } else { Vec::new() };
         let old_workers = std::mem::replace(&mut self.workers, new_workers);
         let lost_may_differ = had_lost || !self.lost.is_empty();
@@ -124,7 +125,7 @@ impl Roster {
                 self.left.insert(seat.clone(), (name.clone(), gms_core::clock::unix_us() / 1000));
             }
         }
-        let seats = || change.view.seeds().names().iter().zip(change.view.holders());
+        let seats = || change.view.seeds().names().iter().zip(change.view.voters_by_seat());
         self.left.retain(|left, _| seats().any(|(seat, voter)| seat.as_str() == left && voter.is_none()));
     }
 
@@ -135,7 +136,7 @@ impl Roster {
         let mut failed = std::mem::take(&mut self.seats);
         failed
             .retain(|_, name| view.by_name(name).is_none() && change.left.iter().all(|it| it.name != *name));
-        for (seat, voter) in view.seeds().names().iter().zip(view.holders()) {
+        for (seat, voter) in view.seeds().names().iter().zip(view.voters_by_seat()) {
             let (failed_voter, voter) = (failed.remove(seat.as_str()), voter.map(|it| it.name.clone()));
             if let (Some(old), Some(new)) = (&failed_voter, &voter) {
                 replaced.push((old.clone(), new.clone()));
@@ -174,7 +175,7 @@ impl Roster {
 fn is_routine(old: &View, change: &ViewChange) -> bool {
     change.joined.is_empty()
         && change.departed().next().is_none()
-        && old.holders().map(|it| Some(it?.id)).eq(change.view.holders().map(|it| Some(it?.id)))
+        && old.voters_by_seat().map(|it| Some(it?.id)).eq(change.view.voters_by_seat().map(|it| Some(it?.id)))
 }
 
 /// The members without a seat. Status finds an absent seed by its empty seat.

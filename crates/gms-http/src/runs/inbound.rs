@@ -38,7 +38,7 @@ impl RunKeeper {
         }
         let Some(view) = self.control.view() else { return Inbound::default() };
         let mut others: Vec<_> = view.records().filter(|it| it.name != self.name).collect();
-        others.sort_by_key(|it| !view.is_holder(&it.id));
+        others.sort_by_key(|it| !view.is_voter(&it.id));
         let mut asking = JoinSet::new();
         for other in others.into_iter().take(ASKED_MAX) {
             let (keeper, id, name) = (self.clone(), other.id, other.name.clone());

@@ -2,7 +2,7 @@
 //!
 //! Each change of the member list is one Paxos instance among the voters of the previous list
 //! (`base`). Two proposers must never share a ballot, so a ballot has a round and the proposer's
-//! `place` in the order of succession (`office`). `Promise` starts phase 1, and `Prepare` phase 2.
+//! `place` in the order of succession. `Promise` starts phase 1, and `Prepare` phase 2.
 //!
 //! - A ballot never has two values.
 //! - A proposer uses only ballots with its own place.
@@ -50,7 +50,7 @@ impl CoordinatorProposes {
         }
         let base = self.views.get(cluster, change.base).filter(|base| base.digest() == change.base_digest);
         let Some(base) = self.tally.admit(base.ok_or(Exemption::Unobserved)) else { return Ok(()) };
-        let place = base.office_place(&me.id);
+        let place = base.succession_rank(&me.id);
         if place.and_then(|place| u32::try_from(place).ok()) != Some(ballot.place) {
             return Err(format!(
                 "{} proposed in another's place in view {}: {ballot:?}",
@@ -113,8 +113,10 @@ mod tests {
         assert_breaks(observer.proposed(look, coordinator, cluster, (ballot, &other)), "a second value");
         let next = (coordinator + 1) % 3;
         assert_breaks(observer.proposed(look, next, cluster, (ballot, &change)), "another's place");
-        let own =
-            Ballot { round: 0, place: u32::try_from(base.office_place(&id(&world, next)).unwrap()).unwrap() };
+        let own = Ballot {
+            round: 0,
+            place: u32::try_from(base.succession_rank(&id(&world, next)).unwrap()).unwrap(),
+        };
         assert_breaks(
             observer.proposed(look, next, cluster, (own, &change)),
             "without being its coordinator",

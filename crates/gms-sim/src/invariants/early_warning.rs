@@ -90,7 +90,7 @@ impl WarningsAreRight {
             self.has_sound_link(look, pair)?;
         }
         let (mut excuses, mut sound) = (Vec::new(), 0);
-        for voter in view.office().filter_map(|it| look.process_of(&it.id)).filter(|it| *it != peer) {
+        for voter in view.voters().filter_map(|it| look.process_of(&it.id)).filter(|it| *it != peer) {
             let is_heard = || {
                 voter == observer
                     || look.carries_on(&look.processes[voter])

@@ -80,7 +80,7 @@ impl OneClusterActs {
         let is_meant = view.seeds().len() >= 3 || process.engine.setup().config.allows_few_voters;
         if is_meant
             && !view.seeds().names().iter().any(SeedName::is_personal)
-            && view.holders().all(|voter| voter.is_some())
+            && view.voters_by_seat().all(|voter| voter.is_some())
         {
             self.agreed.push(by_address(view.seeds()));
         }
@@ -111,7 +111,7 @@ fn voters_agree(look: Look<'_>, views: [&View; 2], agreed: &[SeedList]) -> Resul
     let mut joins = Vec::new();
     let mut is_overruled = false;
     for (view, list) in views.iter().zip(&lists) {
-        for index in view.holders().flatten().filter_map(|voter| look.process_of(&voter.id)) {
+        for index in view.voters_by_seat().flatten().filter_map(|voter| look.process_of(&voter.id)) {
             let voter = &look.processes[index];
             is_overruled |= voter.engine.setup().stores_seeds && !voter.join().is_near(list);
             joins.push(voter.join());

@@ -56,7 +56,7 @@ pub(super) fn wrong_voters(look: Look<'_>, view: &View, is_due: impl Fn(&Process
             && (it.engine.setup().durable_schedules || !view.has_durable_schedules())
     };
     let least = view.records().filter_map(process).filter(is_eligible).count().min(wanted);
-    let (voters, seats) = (view.office().count(), view.seeds().len());
+    let (voters, seats) = (view.voters().count(), view.seeds().len());
     (voters < least || seats > wanted).then(|| {
         format!("view {} has {voters} voters in {seats} seats, and could have {least} of {wanted}", view.id())
     })

@@ -83,8 +83,9 @@ fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
 /// Excuses a stall while a new cluster may wait for a voter's snapshot, or too few disks work.
 /// Either excuse counts only if `gms status` names the cause.
 fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
-    let lacks_seed =
-        look.views().any(|view| view.is_restoring_schedules() && view.holders().any(|it| it.is_none()));
+    let lacks_seed = look
+        .views()
+        .any(|view| view.is_restoring_schedules() && view.voters_by_seat().any(|it| it.is_none()));
     let is_durable = seed_hosts(look).any(|it| look.truth.disks.has_schedules(it.host));
     let since = look.truth.changed_at;
     let may_wait = lacks_seed && look.now < since + time_limit(look, since, WAITS[usize::from(is_durable)]);

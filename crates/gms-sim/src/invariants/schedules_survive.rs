@@ -78,7 +78,7 @@ impl Observer for SchedulesSurvive {
                 self.witnesses.clear();
             }
             self.newest = Some(new);
-            if view.is_holder(&process.member.id) {
+            if view.is_voter(&process.member.id) {
                 self.witnesses.insert(process.host, process.born_at);
             }
         }
@@ -119,7 +119,7 @@ impl SchedulesSurvive {
         // A joiner's memo comes too late for the view that lets it in.
         let earlier = || view.members().iter().filter(|m| m.joined_in < view.id()).map(|m| &*m.member);
         let present =
-            earlier().filter(|it| view.is_holder(&it.id)).filter_map(host_of).filter(is_intact).count();
+            earlier().filter(|it| view.is_voter(&it.id)).filter_map(host_of).filter(is_intact).count();
         let t = look.scenario.member_timeout;
         // Subtract an eighth for clocks that drift.
         let wait = t * WAITS[usize::from(is_durable)] * 7 / 8;

@@ -19,7 +19,7 @@ pub(super) struct Seats {
 impl Seats {
     /// Counts the seats of the members for which `counts` is true.
     pub(super) fn of(view: &View, mut counts: impl FnMut(&MemberId) -> bool) -> Self {
-        let held = view.holders().flatten().filter(|m| counts(&m.id)).count();
+        let held = view.voters_by_seat().flatten().filter(|m| counts(&m.id)).count();
         Self { held, all: view.seeds().len() }
     }
 

@@ -54,7 +54,7 @@ impl Observer for GivesWay {
         if !process.may_act(look.now) || !self.judged.insert(view.cluster()) {
             return Ok(());
         }
-        let voters = view.holders().flatten().filter_map(|voter| look.process_of(&voter.id));
+        let voters = view.voters_by_seat().flatten().filter_map(|voter| look.process_of(&voter.id));
         let founders = voters.map(|index| &look.processes[index]).filter(|it| !has_stored_list(it));
         for founder in founders {
             for (index, member) in look.processes.iter().enumerate() {
@@ -81,7 +81,7 @@ impl Observer for GivesWay {
 
 /// Whether `member` of `view` is a voter that polls `founder` as another one.
 fn polls(member: &Process, view: &View, founder: &Process) -> bool {
-    view.is_holder(&member.member.id) && names_host(view.seeds(), founder.host)
+    view.is_voter(&member.member.id) && names_host(view.seeds(), founder.host)
 }
 
 /// Whether a state directory may have overruled the process's `--join`.

@@ -38,7 +38,7 @@ impl Observer for NobodyIsLockedOut {
     fn inflicted(&mut self, look: Look<'_>, _: &Fault) {
         for process in look.processes.iter().filter(|it| it.is_up() && look.network.is_down(it.host)) {
             if let Some(view) =
-                process.view().filter(|it| it.seeds().len() == 1 && it.is_holder(&process.member.id))
+                process.view().filter(|it| it.seeds().len() == 1 && it.is_voter(&process.member.id))
                 && let Some((founded, was_offline)) = self.foundings.get_mut(&view.cluster())
             {
                 *was_offline |= look.now < *founded + view.timing().removal_silence();

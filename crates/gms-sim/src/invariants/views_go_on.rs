@@ -55,7 +55,7 @@ impl ViewsGoOn {
         // A change names its proposer as the coordinator (leader). If it also takes that member's
         // vote away, the view names the successor instead. So try each former voter too.
         let mut unseated =
-            before.office().filter(|member| view.contains(&member.id) && !view.is_holder(&member.id));
+            before.voters().filter(|member| view.contains(&member.id) && !view.is_voter(&member.id));
         if linked == view.digest()
             || unseated.any(|member| digest_of(&before, change, member.id) == view.digest())
         {

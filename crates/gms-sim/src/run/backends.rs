@@ -165,7 +165,7 @@ impl Site<'_, '_> {
     /// Whether the cluster needs no operator if `host` restarts with the balancer's member.
     fn may_restart_too(&self, host: Host) -> bool {
         let world = &*self.run.world;
-        let votes = |it: &&Process| it.view().is_some_and(|view| view.is_holder(&it.member.id));
+        let votes = |it: &&Process| it.view().is_some_and(|view| view.is_voter(&it.member.id));
         let voters = Vec::from_iter(world.up().filter(votes).map(Process::host));
         !voters.contains(&host) || !voters.contains(&self.balancer) || world.can_resume(&voters)
     }

@@ -68,7 +68,7 @@ impl<'a, 'b> Trial<'a, 'b> {
         let view = look.acting_view().expect("the members are together");
         let index = |id| look.process_of(id).expect("each member is a process");
         let host = |id| look.processes[index(id)].host;
-        let voters = Vec::from_iter(view.office().map(|it| host(&it.id)));
+        let voters = Vec::from_iter(view.voters().map(|it| host(&it.id)));
         let plain = view.records().map(|it| host(&it.id)).filter(|it| !voters.contains(it)).collect();
         let (processes, started) =
             (view.records().map(|it| (host(&it.id), index(&it.id))).collect(), look.now);

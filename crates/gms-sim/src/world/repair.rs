@@ -84,7 +84,7 @@ impl World {
             return (chosen.into_iter().collect(), false);
         }
         let proposed = self.truth.proposed_lists.clone();
-        let mut informed = self.holders(&list);
+        let mut informed = self.voters_of(&list);
         informed.retain(|host| self.list_on(*host).is_some_and(|it| it.has_names_of(&list)));
         if informed.len() >= majority && proposed.is_empty() && self.operator.founders.is_empty() {
             return (self.rng.choose_multiple(informed, majority).into_iter().collect(), false);
@@ -92,7 +92,7 @@ impl World {
         let hosts = self.all_hosts();
         let known = hosts.iter().filter_map(|host| self.list_on(*host)).max_by_key(|it| it.stamp());
         let is_lost =
-            proposed.iter().chain(known).chain([&list]).any(|it| 2 * self.holders(it).len() <= it.len());
+            proposed.iter().chain(known).chain([&list]).any(|it| 2 * self.voters_of(it).len() <= it.len());
         (hosts, is_lost)
     }
 
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// The hosts whose process or directory still has a seat of `list`.
-    fn holders(&self, list: &SeedList) -> Vec<Host> {
+    fn voters_of(&self, list: &SeedList) -> Vec<Host> {
         let holds = |host: Host, seat: &SeedName| match self.resident(host) {
             Some(index) => self.processes[index].has_seat(seat),
             None => self.installations.get(&host).is_some_and(|it| it.seat.as_ref() == Some(seat)),
@@ -220,7 +220,7 @@ impl World {
             let is_refused = !process.fits(seeds) || self.truth.suits(process).is_err();
             // So may a seed that has lost its directory, which then has no vote.
             let lacks_seat = !setup.config.seeds.has_names_of(seeds)
-                && process.view().is_some_and(|it| !it.is_holder(&process.member.id));
+                && process.view().is_some_and(|it| !it.is_voter(&process.member.id));
             if is_seed && (process.slot != 0 || lacks_seat) || has_old_join || is_refused {
                 self.apply(Fault::Crash { host });
             }

@@ -62,7 +62,7 @@ impl World {
         // Only a state directory gives two processes the same seat.
         let mut earlier = self.processes[..index].iter().rev().filter(|it| it.has_seat(own));
         let Some(view) = earlier.find_map(Process::view) else { return };
-        let seats = view.office().filter_map(|voter| Some((voter.seat.clone()?, voter.endpoint.addr)));
+        let seats = view.voters().filter_map(|voter| Some((voter.seat.clone()?, voter.endpoint.addr)));
         let others = seats.filter(|(seat, _)| seat.is_personal() && seat != own).collect();
         self.with_engine(self.processes[index].host, |engine, now| {
             engine.handle(now, Input::Update(Update::LastSeedAddresses(others)));

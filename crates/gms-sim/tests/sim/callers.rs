@@ -60,8 +60,9 @@ fn voters_that_are_all_guests_start_again() {
             restart_with(&mut world, host, &[0]);
             assert!(come_together(&mut world));
             // A guest gets its seat only with a later view, and the next restart must not cost the majority.
-            world
-                .wait(T, |world| world.up().all(|it| world.view(it.host()).holders().flatten().count() == 3));
+            world.wait(T, |world| {
+                world.up().all(|it| world.view(it.host()).voters_by_seat().flatten().count() == 3)
+            });
         }
         restart_with(&mut world, 0, &[0]);
         restart_with(&mut world, 1, &[0]);

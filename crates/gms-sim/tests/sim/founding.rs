@@ -148,7 +148,7 @@ fn the_seed_list_grows_one_by_one() {
 fn a_running_member_takes_its_new_seat() {
     let mut world = formed(4, 4, 3);
     assert_eq!(add_seed(&mut world, 3), None);
-    world.wait(T, |world| world.view(0).holders().flatten().count() == 4);
+    world.wait(T, |world| world.view(0).voters_by_seat().flatten().count() == 4);
 }
 
 #[test]

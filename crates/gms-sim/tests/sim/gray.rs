@@ -34,7 +34,7 @@ fn share_served(world: &mut World, host: Host, span: u32) -> f64 {
 fn polled_and_successor(world: &World) -> [Host; 2] {
     let view = world.view(3);
     let place = view.place(&world.id(3)).expect("it is a member");
-    let after = view.members().iter().cycle().skip(place + 1).filter(|it| !view.is_holder(&it.member.id));
+    let after = view.members().iter().cycle().skip(place + 1).filter(|it| !view.is_voter(&it.member.id));
     let hosts =
         Vec::from_iter(after.take(10).map(|it| it.member.name[1..].parse().expect("names end in the host")));
     [hosts[9], hosts[0]]

@@ -60,7 +60,10 @@ fn only_its_own_seat_outdates_a_guest() {
         let change = SeedChange::Add(seed_name(added));
         world.command_on(0, Command::ChangeSeeds { change, confirmed: Vec::new() });
         world.pass(T);
-        assert_eq!((world.view(0).holders().flatten().count(), is_outdated(&world, 4)), (4, added == 4));
+        assert_eq!(
+            (world.view(0).voters_by_seat().flatten().count(), is_outdated(&world, 4)),
+            (4, added == 4)
+        );
     }
 }
 
@@ -70,7 +73,7 @@ fn a_learned_list_founds_nothing() {
     let mut world = with_guest(3, &[1]);
     world.inflict(Fault::Crash { host: 2 });
     start(&mut world, 2, &[0]);
-    world.wait(T * 2, |world| world.is_whole(5) && world.view(0).is_holder(&world.id(2)));
+    world.wait(T * 2, |world| world.is_whole(5) && world.view(0).is_voter(&world.id(2)));
     assert!(is_outdated(&world, 2));
     world.inflict(Fault::Crash { host: 1 });
     world.inflict(restart(0));

@@ -79,7 +79,7 @@ fn a_rollout_halts_at_the_first_voter() {
         assert!(problems(&world, 1).contains(&"seed_misfit".into()), "the others see its list");
 
         restart_with(&mut world, 0, &[0, 1, 2], names.1);
-        world.wait(T * 2, |world| world.is_whole(5) && world.view(0).is_holder(&world.id(0)));
+        world.wait(T * 2, |world| world.is_whole(5) && world.view(0).is_voter(&world.id(0)));
     }
 }
 

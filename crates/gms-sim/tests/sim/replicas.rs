@@ -66,7 +66,7 @@ fn voters(world: &World) -> (Vec<Host>, usize) {
         return (Vec::new(), 0);
     };
     let mut hosts =
-        Vec::from_iter(world.up().filter(|it| view.is_holder(&it.member().id)).map(|it| it.host()));
+        Vec::from_iter(world.up().filter(|it| view.is_voter(&it.member().id)).map(|it| it.host()));
     hosts.sort_unstable();
     (hosts, view.seeds().len())
 }

@@ -397,7 +397,7 @@ async fn leave(gms: &Gms) {
     let me = gms.me().id;
     // The clients of other members may need this seed's vote.
     let serves_clients = gms.view().is_some_and(|view| {
-        let mut served = view.roles().iter().filter(|role| view.is_holder(&me) || role.member() == Some(me));
+        let mut served = view.roles().iter().filter(|role| view.is_voter(&me) || role.member() == Some(me));
         served.any(|role| view.is_client_turn(&role.name))
     });
     if serves_clients {

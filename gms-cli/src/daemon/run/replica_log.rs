@@ -31,7 +31,7 @@ impl ReplicaLog {
         if view.seeds().mode() != Mode::Automatic {
             return self.logged.clear();
         }
-        let mut votes: Vec<_> = view.holders().map(|voter| Some(voter?.name.clone())).collect();
+        let mut votes: Vec<_> = view.voters_by_seat().map(|voter| Some(voter?.name.clone())).collect();
         votes.sort_unstable();
         // This check comes first, because the electorate reads every member of the view.
         if votes == self.logged {

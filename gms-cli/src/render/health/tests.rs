@@ -408,7 +408,7 @@ impl Cluster {
                     let kind = convert::event_kind(event, &Names::default());
                     local.history.views.extend(PastView::of(&convert::event(UNIX_EPOCH + *at, "", kind)));
                     if local.view.voters.is_none() {
-                        let voters = change.view.holders().flatten();
+                        let voters = change.view.voters_by_seat().flatten();
                         local
                             .last_voters
                             .extend(voters.map(|it| (it.endpoint.addr.to_string(), it.name.clone())));

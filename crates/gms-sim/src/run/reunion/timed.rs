@@ -131,7 +131,7 @@ impl Sides {
     /// Gives the second side up to `most` members without a vote. Returns `None` if all members vote.
     fn choose(world: &World, most: usize) -> Option<Self> {
         let view = world.up().find_map(Process::view)?.clone();
-        let spares = world.up().filter(|it| !view.is_holder(&it.member.id)).map(Process::host);
+        let spares = world.up().filter(|it| !view.is_voter(&it.member.id)).map(Process::host);
         let second: Vec<Host> = spares.take(most).collect();
         let first = world.up().map(Process::host).filter(|it| !second.contains(it)).collect();
         (!second.is_empty()).then_some(Self { view, first, second })

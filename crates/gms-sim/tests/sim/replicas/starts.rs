@@ -174,7 +174,7 @@ fn clusters_meet_after_the_listed_host_retires() {
         if restarts {
             site.start(3);
             // The simulated directory keeps addresses only after a crash.
-            let voters = site.world.view(0).office().map(|it| (it.seat.clone().unwrap(), it.endpoint.addr));
+            let voters = site.world.view(0).voters().map(|it| (it.seat.clone().unwrap(), it.endpoint.addr));
             let stored = Input::Update(Update::LastSeedAddresses(voters.collect()));
             site.world.with_engine(3, |engine, now| engine.handle(now, stored));
         }

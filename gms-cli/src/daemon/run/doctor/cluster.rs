@@ -44,7 +44,7 @@ pub(super) fn seat(seed: &Seed, view: &View, running: Option<&Running<'_>>) -> O
     if seed.is_replica {
         return view.records().any(|member| seed.found.contains(&member.endpoint.addr)).then_some(Seat::Held);
     }
-    let mut seats = view.seeds().names().iter().zip(view.holders());
+    let mut seats = view.seeds().names().iter().zip(view.voters_by_seat());
     Some(match seats.find(|(name, _)| name.as_str() == seed.name)?.1 {
         None => Seat::Vacant,
         Some(voter) if running.is_some_and(|member| member.hears(&voter.name)) => Seat::HeldAndReachesUs,
@@ -77,7 +77,7 @@ pub(super) fn judge(
     }
     for seed in seeds.iter().filter(|seed| seed.is_here) {
         let holds = |member: &&Member| member.seat.as_ref().is_some_and(|seat| seat.as_str() == seed.name);
-        if let Some(voter) = view.holders().flatten().find(holds).filter(is_another) {
+        if let Some(voter) = view.voters_by_seat().flatten().find(holds).filter(is_another) {
             let what = format!("{} is held by {:?} at {}", seed.name, voter.name, voter.endpoint.addr);
             let next = "stop that member, or correct --seat or what the seed's name resolves to";
             findings.push(Finding::new(Grade::Problem, "seat", what, next));
