@@ -114,7 +114,7 @@ impl EarlyWarning {
     }
 
     /// Handles a list of quiet members.
-    pub(crate) fn handle_list(&mut self, facts: &Facts, from: MemberId, list: &QuietList, out: &mut Outbox) {
+    pub(crate) fn handle_quiet(&mut self, facts: &Facts, from: MemberId, list: &QuietList, out: &mut Outbox) {
         if self.lists.receive(facts, from, list) {
             self.review(facts, out);
         }

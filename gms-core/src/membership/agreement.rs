@@ -111,8 +111,8 @@ impl Agreement {
     }
 
     /// Handles a voter's rejection of a ballot.
-    pub(crate) fn handle_rejected(&mut self, facts: &Facts, ballot: Ballot, why: &Refusal) {
-        self.proposer.handle_rejected(facts, ballot, why, &mut self.rng);
+    pub(crate) fn handle_refused(&mut self, facts: &Facts, ballot: Ballot, why: &Refusal) {
+        self.proposer.handle_refused(facts, ballot, why, &mut self.rng);
     }
 
     /// Returns the voters that have not responded, once the proposer has been stuck for R.

@@ -128,11 +128,11 @@ impl Cluster {
                 let Some(machine) = proposer else { return };
                 match answer {
                     FrameBody::Promised { ballot, accepted, .. } => {
-                        machine.handle_promise(sender, ballot, accepted);
+                        machine.handle_promised(sender, ballot, accepted);
                     }
                     FrameBody::Accepted { ballot, .. } => machine.handle_accepted(sender, ballot),
                     FrameBody::Refused { ballot, why, .. } => {
-                        machine.handle_rejected(facts.at(self.millis), ballot, &why, &mut self.rng);
+                        machine.handle_refused(facts.at(self.millis), ballot, &why, &mut self.rng);
                     }
                     other => panic!("nobody sends {}", other.name()),
                 }

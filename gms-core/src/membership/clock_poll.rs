@@ -102,7 +102,7 @@ impl ClockPoll {
     }
 
     /// Polls a voter back if its request says that its clock has stepped.
-    pub(crate) fn handle_question(
+    pub(crate) fn handle_find_coordinator(
         &mut self,
         facts: &Facts,
         seeds: &SeedTable,

@@ -202,7 +202,7 @@ impl Joining {
 
     /// Handles a discovery response or a redirect.
     //= docs/protocol.md#vw-9
-    pub(crate) fn handle_cluster_info(
+    pub(crate) fn handle_coordinator(
         &mut self,
         now: Timestamp,
         info: &ClusterInfo,
@@ -215,7 +215,7 @@ impl Joining {
             self.joiner.seeds.channels_seen.note(now, channel);
         }
         if let Some(request) = &mut self.request {
-            request.handle_cluster_info(info);
+            request.handle_coordinator(info);
         }
         if self.joiner.seeds.record(now, info) {
             self.compare_clocks(now, info, out);
@@ -292,7 +292,7 @@ impl Joining {
     }
 
     /// Handles a rejection. Joining fails unless a retry may succeed.
-    pub(crate) fn handle_join_rejected(&mut self, now: Timestamp, reason: &JoinRefusal, out: &mut Outbox) {
+    pub(crate) fn handle_join_refused(&mut self, now: Timestamp, reason: &JoinRefusal, out: &mut Outbox) {
         if self.is_over {
             return;
         }
@@ -619,7 +619,7 @@ struct SentJoin {
 
 impl SentJoin {
     /// Notes whether a response from the giver or the coordinator calls for an early retry.
-    fn handle_cluster_info(&mut self, info: &ClusterInfo) {
+    fn handle_coordinator(&mut self, info: &ClusterInfo) {
         self.is_urgent |= self.giver == Some(info.sender);
         let is_its_own = |m: &&Membership| m.cluster == self.cluster && m.coordinator == self.coordinator;
         if info.sender == self.coordinator && self.deferred_in.is_none() {

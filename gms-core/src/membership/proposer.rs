@@ -116,7 +116,7 @@ impl Proposer {
     }
 
     /// A member promised, and says what it accepted before.
-    pub(crate) fn handle_promise(
+    pub(crate) fn handle_promised(
         &mut self,
         from: MemberId,
         ballot: Ballot,
@@ -139,7 +139,7 @@ impl Proposer {
     }
 
     /// Handles a rejection. If a higher ballot caused it, backs off and starts over.
-    pub(crate) fn handle_rejected(
+    pub(crate) fn handle_refused(
         &mut self,
         facts: &Facts,
         ballot: Ballot,

@@ -35,7 +35,7 @@ impl Node {
                         table.note_asker(self.now, seeds);
                     }
                     DatagramBody::Coordinator(info) => {
-                        joining.handle_cluster_info(self.now, &info, Channel::Datagram, &mut self.out);
+                        joining.handle_coordinator(self.now, &info, Channel::Datagram, &mut self.out);
                     }
                     //= docs/protocol.md#fd-5
                     DatagramBody::HeartbeatRequest { target, request, .. } if target == self.me.id => {
@@ -92,7 +92,7 @@ impl Node {
                 self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
             }
             FrameBody::Coordinator(info) => {
-                joining.handle_cluster_info(self.now, &info, Channel::Stream, &mut self.out);
+                joining.handle_coordinator(self.now, &info, Channel::Stream, &mut self.out);
             }
             // A late rejection of the previous process at this address must not stop this one.
             //= docs/protocol.md#vw-11
@@ -102,7 +102,7 @@ impl Node {
                 self.out.drop_message(DropCause::OtherRecipient);
             }
             FrameBody::JoinRefused { reason } => {
-                joining.handle_join_rejected(self.now, &reason, &mut self.out);
+                joining.handle_join_refused(self.now, &reason, &mut self.out);
             }
             FrameBody::Admitted { giver, endpoint, .. } => {
                 joining.handle_admitted(self.now, giver, endpoint, &mut self.out);

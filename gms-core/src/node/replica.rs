@@ -421,7 +421,7 @@ impl Node {
             Phase::Joining(joining) => {
                 // Without its nonce the response counts like a redirect, which names a cluster to join.
                 let redirect = ClusterInfo { asked: Asked::default(), ..info.clone() };
-                joining.handle_cluster_info(self.now, &redirect, Channel::Datagram, &mut self.out);
+                joining.handle_coordinator(self.now, &redirect, Channel::Datagram, &mut self.out);
                 joining.handle_seed_addresses(self.now, seat.as_slice(), &mut self.out);
             }
             Phase::InView(member) => {

@@ -38,7 +38,7 @@ impl Observer {
 
     fn gets_list(&mut self, voter: u8, round: u64, members: &[u8]) {
         let list = lists::encode(&self.facts.view, round, &members.iter().map(|n| id(*n)).collect());
-        self.warning.handle_list(&self.facts, id(voter), &list, &mut self.out);
+        self.warning.handle_quiet(&self.facts, id(voter), &list, &mut self.out);
     }
 
     /// Runs until `end`, while `alive` send heartbeats and respond. Returns what the member did.
@@ -228,7 +228,7 @@ fn a_list_of_another_view_is_dropped() {
     let shifted = lists::encode(&replaced, 1, &[id(30)].into());
     let too_long = QuietList { bits: vec![255; 6], ..lists::encode(&m9.facts.view, 2, &[].into()) };
     for list in [shifted, too_long] {
-        (0..3).for_each(|voter| m9.warning.handle_list(&m9.facts, id(voter), &list, &mut m9.out));
+        (0..3).for_each(|voter| m9.warning.handle_quiet(&m9.facts, id(voter), &list, &mut m9.out));
     }
     assert_eq!(m9.run(500, SENDERS), "");
 }

@@ -49,12 +49,12 @@ impl Fixture {
         let answer = answer(info, seat, now);
         self.joining.joiner.seeds.note_request(answer.asked);
         self.joining.joiner.seeds.note_channel(&answer, Channel::Stream);
-        self.joining.handle_cluster_info(at(now), &answer, Channel::Datagram, &mut self.out);
+        self.joining.handle_coordinator(at(now), &answer, Channel::Datagram, &mut self.out);
     }
 
     /// Somebody says this unasked.
     fn hears(&mut self, now: u64, info: &ClusterInfo) {
-        self.joining.handle_cluster_info(at(now), info, Channel::Stream, &mut self.out);
+        self.joining.handle_coordinator(at(now), info, Channel::Stream, &mut self.out);
     }
 
     /// Seed `n` asks to form a cluster with this process.
@@ -223,7 +223,7 @@ fn a_free_process_says_what_it_knows() {
     assert_eq!(said, ClusterInfo { token, unix_us, lease_left, ..info });
     let named = answer(ClusterInfo { token: Token(80), ..stranger(0) }, 0, START);
     joining.joiner.seeds.note_request(named.asked);
-    joining.handle_cluster_info(at(START), &named, Channel::Stream, &mut Outbox::default());
+    joining.handle_coordinator(at(START), &named, Channel::Stream, &mut Outbox::default());
     let past = joining.joiner.past();
     assert_eq!((past.token, past.seeds, past.leases_end), (Token(80), Some(seeds_of(3)), at(5_000)));
 }
@@ -407,7 +407,7 @@ fn an_unreachable_joiner_asks_the_others_too() {
     test.passes_in_sight_of_m6(1_002, 6_001);
     test.joins();
     for now in [6_001, 11_001] {
-        test.joining.handle_join_rejected(at(now), &refusal, &mut test.out);
+        test.joining.handle_join_refused(at(now), &refusal, &mut test.out);
         test.passes_in_sight_of_m6(now + 1, now + 5_000);
         assert!(test.joins().iter().filter(|to| **to == addr(0)).count() >= 4, "each time");
     }
@@ -418,7 +418,7 @@ fn an_unreachable_joiner_asks_the_others_too() {
 fn a_final_refusal_ends_joining() {
     for refusal in [JoinRefusal::NameInUse("m9".into()), JoinRefusal::IdInUse] {
         let mut test = asked();
-        test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
+        test.joining.handle_join_refused(at(1_020), &refusal, &mut test.out);
         let answers = [SeedAnswer::Coordinator(addr(6)), SeedAnswer::NotInCluster, SeedAnswer::NotInCluster];
         let (search, tried_for) = (Search::Seeds(by_seed(answers)), Duration::from_millis(20));
         assert_eq!(test.failure(), JoinFailure { refusal: Some(refusal), search, tried_for });
@@ -432,7 +432,7 @@ fn other_refusals_are_asked_about_again() {
     let settings = [JoinRefusal::Seeds { joiner, cluster }, JoinRefusal::SeatTaken("a".into())];
     for (refusal, again) in [(JoinRefusal::Busy, 2_001)].into_iter().chain(settings.map(|r| (r, 6_001))) {
         let mut test = asked();
-        test.joining.handle_join_rejected(at(1_020), &refusal, &mut test.out);
+        test.joining.handle_join_refused(at(1_020), &refusal, &mut test.out);
         assert_eq!(test.joining.outcome(), None);
         test.answers(again - 1, 0, in_cluster(0, CLUSTER, 6, 7));
         assert_eq!(test.joins(), [], "{refusal}");
@@ -446,7 +446,7 @@ fn another_cluster_is_asked_after_an_isolated_one() {
     let mut test = asked();
     test.answers(1_010, 1, in_cluster(1, OTHER, 5, 2));
     assert_eq!(test.joins(), []);
-    test.joining.handle_join_rejected(at(1_040), &JoinRefusal::Isolated, &mut test.out);
+    test.joining.handle_join_refused(at(1_040), &JoinRefusal::Isolated, &mut test.out);
     assert_eq!(test.joins(), [addr(5)]);
     assert_eq!(test.joining.requested_cluster(), Some(OTHER));
 }
@@ -487,7 +487,7 @@ fn whoever_does_not_understand_the_cluster_is_told_so() {
     let mut test = Fixture::with(&Config { join_timeout, ..config() }, 9);
     test.passes(START);
     let refusal = JoinRefusal::Unreachable(addr(9).to_string());
-    test.joining.handle_join_rejected(at(24_000), &refusal, &mut test.out);
+    test.joining.handle_join_refused(at(24_000), &refusal, &mut test.out);
     test.joining.joiner.seeds.note_mismatch(at(24_000), addr(1), Misfit::Key);
     test.passes(25_000);
     let failure = test.failure();
@@ -523,7 +523,7 @@ fn a_process_that_waits_says_for_what() {
     test.answers(5_010, 0, stranger(0));
     assert_eq!(told(&mut test, 7_000), [(answers(SeedAnswer::NotInCluster), None)]);
     let refusal = JoinRefusal::SeatTaken(seed(1).to_string());
-    test.joining.handle_join_rejected(at(7_010), &refusal, &mut test.out);
+    test.joining.handle_join_refused(at(7_010), &refusal, &mut test.out);
     assert_eq!(told(&mut test, 9_000), [(answers(SeedAnswer::NotInCluster), Some(refusal))]);
 }
 
@@ -639,7 +639,7 @@ fn only_a_cluster_ends_a_seed() {
     let (mut test, refusal) = (Fixture::new(1), JoinRefusal::NameInUse("m1".into()));
     test.answers(1_010, 0, stranger(0));
     test.out.drain();
-    test.joining.handle_join_rejected(at(1_900), &refusal, &mut test.out);
+    test.joining.handle_join_refused(at(1_900), &refusal, &mut test.out);
     assert_eq!(test.out.drain(), [], "two seeds that refuse each other would never end");
     test.passes(3_000);
     assert_eq!(test.joining.outcome(), None);
@@ -648,6 +648,6 @@ fn only_a_cluster_ends_a_seed() {
     };
     assert!(test.out.drain().iter().any(says_why));
     test.answers(3_010, 0, in_cluster(0, CLUSTER, 0, 1));
-    test.joining.handle_join_rejected(at(3_020), &refusal, &mut test.out);
+    test.joining.handle_join_refused(at(3_020), &refusal, &mut test.out);
     assert_eq!(test.failure().refusal, Some(refusal));
 }

@@ -198,7 +198,7 @@ impl World {
                 }
                 FrameBody::Promised { ballot, base, accepted } if base_is_held(base) => {
                     let accepted = if flaw == Flaw::BlindSuccessor { None } else { accepted };
-                    voter.proposer.handle_promise(sender, ballot, accepted);
+                    voter.proposer.handle_promised(sender, ballot, accepted);
                 }
                 FrameBody::Accepted { ballot, base } if base_is_held(base) => {
                     voter.proposer.handle_accepted(sender, ballot);
@@ -207,7 +207,7 @@ impl World {
                     let me = seated(numbered(who));
                     let mut rng = fastrand::Rng::with_seed(1);
                     let facts = facts(&me, &voter.view);
-                    voter.proposer.handle_rejected(&facts, ballot, &why, &mut rng);
+                    voter.proposer.handle_refused(&facts, ballot, &why, &mut rng);
                 }
                 FrameBody::Install(Installation::Changes(changes)) => {
                     changes.iter().for_each(|decided| voter.take_decided(who, sender, decided, &mut out));

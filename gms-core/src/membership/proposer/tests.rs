@@ -56,7 +56,7 @@ impl Fixture {
 
     /// Voters 1 and 2, a majority, promise `ballot` and have accepted nothing.
     fn is_promised(&mut self, ballot: Ballot) {
-        [1, 2].iter().for_each(|n| self.proposer.handle_promise(id(*n), ballot, None));
+        [1, 2].iter().for_each(|n| self.proposer.handle_promised(id(*n), ballot, None));
     }
 
     /// The proposal to all voters, under the first ballot, that `who` leave.
@@ -65,7 +65,7 @@ impl Fixture {
     }
 
     fn refused(&mut self, ballot: Ballot, why: &Refusal) {
-        self.proposer.handle_rejected(&self.facts, ballot, why, &mut fastrand::Rng::with_seed(1));
+        self.proposer.handle_refused(&self.facts, ballot, why, &mut fastrand::Rng::with_seed(1));
     }
 }
 
@@ -136,7 +136,7 @@ fn a_successor_asks_the_voters_for_promises() {
     let asked = promise(&test.facts.view, FIRST);
     assert_eq!(test.sends(100), to_each(&[0, 1, 2], &asked), "it collects meanwhile");
     assert_eq!(test.proposer.poll_timeout(at(100)), Some(at(300)));
-    test.proposer.handle_promise(id(2), FIRST, None);
+    test.proposer.handle_promised(id(2), FIRST, None);
     assert_eq!(test.sends(300), to_each(&[0, 1], &asked));
 }
 
@@ -145,9 +145,9 @@ fn a_successor_asks_the_voters_for_promises() {
 fn the_change_of_the_highest_ballot_is_adopted() {
     let mut test = Fixture::preparing();
     let [low, high] = [leaving(&test.facts.view, &[0]), leaving(&test.facts.view, &[1])];
-    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, low)));
+    test.proposer.handle_promised(id(2), FIRST, Some((ROUND_ZERO, low)));
     assert_eq!(test.sends(101), [], "one of three seats");
-    test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, high)));
+    test.proposer.handle_promised(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, high)));
     assert_eq!(test.sends(102), test.proposal(&[1]));
 }
 
@@ -155,8 +155,8 @@ fn the_change_of_the_highest_ballot_is_adopted() {
 //= docs/protocol.md#vw-8
 fn where_nobody_accepted_anything_the_proposer_is_free() {
     let mut test = Fixture::preparing();
-    test.proposer.handle_promise(id(2), FIRST, None);
-    test.proposer.handle_promise(id(1), FIRST, None);
+    test.proposer.handle_promised(id(2), FIRST, None);
+    test.proposer.handle_promised(id(1), FIRST, None);
     assert_eq!(test.sends(105), test.proposal(&[2]));
 }
 
@@ -187,9 +187,9 @@ fn a_ready_plan_ends_the_wait() {
 //= docs/protocol.md#vw-8
 fn changes_of_another_base_are_not_adopted() {
     let mut test = Fixture::preparing();
-    test.proposer.handle_promise(id(2), FIRST, Some((ROUND_ZERO, leaving(&test.facts.view, &[0]))));
+    test.proposer.handle_promised(id(2), FIRST, Some((ROUND_ZERO, leaving(&test.facts.view, &[0]))));
     let of_a_stranger = leaving(&test.facts.view, &[9]);
-    test.proposer.handle_promise(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, of_a_stranger)));
+    test.proposer.handle_promised(id(1), FIRST, Some((Ballot { round: 1, place: 2 }, of_a_stranger)));
     assert_eq!(test.sends(102), test.proposal(&[0]));
 }
 
@@ -206,8 +206,8 @@ fn nothing_is_proposed_after_the_last_round() {
 #[test]
 fn promises_of_another_ballot_count_for_nothing() {
     let mut test = Fixture::preparing();
-    test.proposer.handle_promise(id(2), Ballot { round: 2, place: 1 }, None);
-    test.proposer.handle_promise(id(1), Ballot { round: 1, place: 2 }, None);
+    test.proposer.handle_promised(id(2), Ballot { round: 2, place: 1 }, None);
+    test.proposer.handle_promised(id(1), Ballot { round: 1, place: 2 }, None);
     assert_eq!(test.sends(101), []);
 }
 

@@ -62,7 +62,7 @@ impl InView {
                     let info = Box::new(self.cluster_info(*asked));
                     out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                 }
-                self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
+                self.clock_poll.handle_find_coordinator(&self.facts, &self.seeds, (*asker, *asked), out);
                 self.resend_first_view(*asker, out);
                 // Query the sender in return. If our proposal for the next view is stuck, we may
                 // have to bootstrap a new cluster with it. That needs a stream, so test one too.
@@ -74,7 +74,7 @@ impl InView {
                 }
                 self.check_address(from, *asker, out);
             }
-            DatagramBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Datagram),
+            DatagramBody::Coordinator(info) => self.handle_coordinator(info, Channel::Datagram),
             _ => return false,
         }
         true
@@ -94,10 +94,10 @@ impl InView {
                 self.request_seat();
             }
             FrameBody::FindCoordinator { asker, asked, .. } => {
-                self.clock_poll.handle_question(&self.facts, &self.seeds, (*asker, *asked), out);
+                self.clock_poll.handle_find_coordinator(&self.facts, &self.seeds, (*asker, *asked), out);
                 out.reply(reply, header.sender, FrameBody::Coordinator(self.cluster_info(*asked)));
             }
-            FrameBody::Coordinator(info) => self.handle_cluster_info(info, Channel::Stream),
+            FrameBody::Coordinator(info) => self.handle_coordinator(info, Channel::Stream),
             FrameBody::Join { cluster_name, member, timing, seeds } => {
                 self.handle_join(Join { from, reply, cluster_name, member, timing, seeds }, out);
             }
@@ -159,7 +159,7 @@ impl InView {
 
     /// Handles a discovery response. Unsolicited ones are ignored.
     //= docs/protocol.md#wr-9
-    fn handle_cluster_info(&mut self, info: &ClusterInfo, channel: Channel) {
+    fn handle_coordinator(&mut self, info: &ClusterInfo, channel: Channel) {
         self.handle_clock_response(info);
         self.seeds.note_channel(info, channel);
         if !self.seeds.record(self.facts.now, info) {

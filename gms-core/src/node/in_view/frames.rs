@@ -118,7 +118,7 @@ impl InView {
             }
             FrameBody::Request(request) => self.handle_request(from, request.into_meaning(from), out),
             FrameBody::Install(installation) => {
-                self.handle_installation(Some(from), installation, out);
+                self.handle_install(Some(from), installation, out);
                 for (requester, question) in self.catch_up.take_early(&self.facts) {
                     if self.end.is_none() {
                         self.handle_member_frame(requester, None, question, out);
@@ -197,7 +197,7 @@ impl InView {
                 send_vote(from, reply, response, out);
             }
             FrameBody::Promised { ballot, base, accepted } if base == installed => {
-                self.agreement.proposer.handle_promise(from, ballot, accepted);
+                self.agreement.proposer.handle_promised(from, ballot, accepted);
             }
             FrameBody::Prepare { ballot, change } => {
                 planted!(VotesAhead => if change.base > installed {
@@ -219,7 +219,7 @@ impl InView {
                 self.agreement.proposer.handle_accepted(from, ballot);
             }
             FrameBody::Refused { ballot, base, why } if base == installed => {
-                self.agreement.handle_rejected(&self.facts, ballot, &why);
+                self.agreement.handle_refused(&self.facts, ballot, &why);
             }
             _ => {}
         }

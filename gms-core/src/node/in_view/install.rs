@@ -29,7 +29,7 @@ impl InView {
     /// Installs received changes or a whole view. `from` is `None` if the sender is not in our
     /// view.
     //= docs/protocol.md#vw-5
-    pub(super) fn handle_installation(
+    pub(super) fn handle_install(
         &mut self,
         from: Option<MemberId>,
         installation: Installation,
@@ -246,7 +246,7 @@ impl InView {
     ) {
         let held = match body {
             FrameBody::Install(installation) if self.catch_up.is_requested_from(header.sender) => {
-                return self.handle_installation(None, installation, out);
+                return self.handle_install(None, installation, out);
             }
             // An observer such as `gms doctor` may read the view. It could join and see the same.
             FrameBody::ViewRequest { held } if held == ViewId::NONE && header.view == held => {

@@ -103,7 +103,7 @@ impl InView {
             }
             NoteBody::Quiet(list) => {
                 if self.has_joined() && !self.leaving.is_decided() {
-                    self.early_warning.handle_list(&self.facts, from, &list, out);
+                    self.early_warning.handle_quiet(&self.facts, from, &list, out);
                 }
             }
             NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
