@@ -39,7 +39,7 @@ pub(crate) struct Facts {
     /// When it was last [cut off](Self::is_cut_off).
     pub(crate) cut_off_at: Option<Timestamp>,
     /// Whether the application is hung: it has not fed its watchdog.
-    pub(crate) hung: bool,
+    pub(crate) sick: bool,
     /// Whether this member asks to leave.
     pub(crate) leaving: bool,
     /// The end of the startup grace period, in which a new cluster gives no leases.
@@ -73,7 +73,7 @@ impl Facts {
             regained_at: None,
             hears_majority: false,
             cut_off_at: None,
-            hung: false,
+            sick: false,
             leaving: false,
             startup_grace_ends: now,
             passed_over: 0,

@@ -159,7 +159,7 @@ impl CrashSignals {
         {
             watched.reopen_at = watched.reopen_at.min(facts.now);
         }
-        // The process has responded, even if it is hung (`Sick`), so any proof of death was wrong.
+        // The process has responded, even if it is sick, so any proof of death was wrong.
         if matches!(outcome, ProbeOutcome::Ok | ProbeOutcome::Sick | ProbeOutcome::Joining) {
             self.proofs.remove(&member);
         }

@@ -46,8 +46,8 @@ const USERS_MAX: usize = 16;
 enum Stage {
     /// The checker sends heartbeat requests, probes and requests to the verifiers.
     Asking,
-    /// The suspect has responded that it is hung, so further requests are pointless.
-    Hung,
+    /// The suspect has responded that it is sick, so further requests are pointless.
+    Sick,
     /// Enough connections were refused. The checker sends nothing until the recheck.
     Grace { ends: Timestamp },
     /// The last probe is running.
@@ -224,7 +224,7 @@ impl FinalCheck {
     pub(super) fn is_alive_by(&self, contact: &Contact) -> bool {
         // A suspect that can't hear us never responds, but may still send heartbeats. No network
         // delays a datagram until `late_from`, so one that arrives later is recent too. It `counts`
-        // if it is new, and its sender has a quorum and is not hung.
+        // if it is new, and its sender has a quorum and is not sick.
         self.request.matches_response(contact) || contact.counts && contact.at >= self.late_from
     }
 
@@ -296,7 +296,7 @@ impl FinalCheck {
             //= docs/protocol.md#fd-28
             ProbeOutcome::Sick => {
                 self.outcome = Some(outcome);
-                self.stage = Stage::Hung;
+                self.stage = Stage::Sick;
                 None
             }
             // Silence: a stopped process keeps its listener, and its kernel accepts.
@@ -429,7 +429,7 @@ impl FinalCheck {
         }
     }
 
-    /// Starts a probe, unless one is running, the grace period has started or the suspect is hung.
+    /// Starts a probe, unless one is running, the grace period has started or the suspect is sick.
     fn start_probe(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.stage == Stage::Asking {
             let left = self.request.ends.since(facts.now).max(self.request.step);

@@ -145,7 +145,7 @@ pub(super) fn finding(facts: &Facts, outcome: ProbeOutcome) -> Option<Finding> {
 pub(super) fn is_proof_of_life(contact: &Contact, started_at: Timestamp, request: RequestId) -> bool {
     let responded = contact.answers == Answers::Request(request);
     let heard_since = contact.sent_after().is_some_and(|sent| sent >= started_at);
-    // A hung (`sick`) sender never counts as alive. A sender without a quorum does. Voters stop
+    // A sick sender never counts as alive. A sender without a quorum does. Voters stop
     // acking a member when they vote to remove it, so a wrong verdict can itself cost the member
     // its quorum. The member must still be able to refute that verdict.
     contact.fresh && !contact.flags.sick && (responded || heard_since)
@@ -161,21 +161,21 @@ mod tests {
     fn what_proves_life_table() {
         let started_at = Timestamp::from_millis(50);
         let requested = RequestId(3);
-        let is_hung = Flags { sick: true, ..Flags::default() };
+        let is_sick = Flags { sick: true, ..Flags::default() };
         let isolated = Flags { isolated: true, ..Flags::default() };
         let other = Answers::Request(RequestId(4));
         // answers, fresh, flags, sent after (ms), proof?
         let table = [
             (Answers::Request(requested), true, Flags::default(), None, true),
             (Answers::Request(requested), true, isolated, None, true),
-            (Answers::Request(requested), true, is_hung, None, false),
+            (Answers::Request(requested), true, is_sick, None, false),
             (Answers::Request(requested), false, Flags::default(), None, false),
             (other, true, Flags::default(), None, false),
             (Answers::Nothing, true, Flags::default(), Some(50), true),
             (Answers::Nothing, true, Flags::default(), Some(49), false),
             (Answers::Nothing, true, isolated, Some(60), true),
             (Answers::Nothing, true, isolated, Some(49), false),
-            (Answers::Nothing, true, is_hung, Some(60), false),
+            (Answers::Nothing, true, is_sick, Some(60), false),
             (Answers::Nothing, false, Flags::default(), Some(60), false),
         ];
         for (answers, fresh, flags, sent_after, expected) in table {

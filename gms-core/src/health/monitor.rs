@@ -96,7 +96,7 @@ impl Health {
         }
         head_start::handle_contact(&mut self.peers, &contact, out);
         self.verifications.handle_contact(&contact, out);
-        // A replay, or a message from an isolated or hung sender, does not end the silence.
+        // A replay, or a message from an isolated or sick sender, does not end the silence.
         if !contact.counts {
             return;
         }
@@ -125,7 +125,7 @@ impl Health {
         request: RequestId,
         out: &mut Outbox,
     ) {
-        if facts.is_me(&target) && !facts.hung {
+        if facts.is_me(&target) && !facts.sick {
             out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Request(request) });
         }
     }
@@ -451,7 +451,7 @@ impl Health {
     /// Whether this member may start to suspect `id`.
     //= docs/protocol.md#fd-18
     fn may_suspect(&self, facts: &Facts, id: &MemberId) -> bool {
-        facts.is_other(id) && !facts.isolated && !facts.hung && !self.is_suspect(id)
+        facts.is_other(id) && !facts.isolated && !facts.sick && !self.is_suspect(id)
     }
 
     /// Suspects and reports `members`. The acting checker also starts their final checks.

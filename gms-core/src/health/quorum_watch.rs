@@ -2,7 +2,7 @@
 //!
 //! Each seed (a configured address) has one vote, called a seat. A seat is reachable if the member
 //! that holds it was in contact within the removal timeout, 1.25 member timeouts. (*Heard* is weaker:
-//! any datagram counts, even one that says its sender is isolated or hung.) Heartbeats may arrive
+//! any datagram counts, even one that says its sender is isolated or sick.) Heartbeats may arrive
 //! while votes don't, so the quorum also counts as lost when a proposal is stuck for that long.
 
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! suspect and the watcher moves on. [`ring_order`] has the index arithmetic.
 //!
 //! The hard case is a watcher whose own network has failed: it would suspect the whole ring. So it
-//! must have heard another member meanwhile, and be neither hung nor *isolated* (without a quorum).
+//! must have heard another member meanwhile, and be neither sick nor *isolated* (without a quorum).
 
 use std::time::Duration;
 
@@ -125,8 +125,8 @@ fn start_check(facts: &Facts, peers: &mut Peers, id: MemberId, rng: &mut Rng, ou
 //= docs/protocol.md#fd-9
 //= docs/protocol.md#lv-4
 fn check_silent_successors(facts: &Facts, peers: &mut Peers, first: usize, rng: &mut Rng, out: &mut Outbox) {
-    // An isolated or hung member can't trust the silence, and might check the whole ring.
-    if facts.isolated || facts.hung {
+    // An isolated or sick member can't trust the silence, and might check the whole ring.
+    if facts.isolated || facts.sick {
         return;
     }
     let len = facts.view.len();
@@ -165,8 +165,8 @@ fn has_failed(facts: &Facts, peers: &Peers, id: &MemberId) -> bool {
 
 //= docs/protocol.md#fd-18
 fn can_judge(facts: &Facts) -> bool {
-    planted!(IsolatedAccuses => return !facts.hung);
-    !facts.isolated && !facts.hung
+    planted!(IsolatedAccuses => return !facts.sick);
+    !facts.isolated && !facts.sick
 }
 
 /// Whether our own network works: we have heard another member since `id` fell silent.

@@ -96,8 +96,8 @@ impl Suspicions {
     pub(super) fn handle_timeout(&mut self, facts: &Facts, peers: &Peers, is_acting: bool, out: &mut Outbox) {
         for round in self.rounds.iter_mut().filter(|r| facts.now >= r.repeat_at) {
             round.repeat_at = facts.now + facts.timing().check_timeout;
-            // A member that has no quorum or is hung may be the faulty one itself.
-            if facts.isolated || facts.hung {
+            // A member that has no quorum or is sick may be the faulty one itself.
+            if facts.isolated || facts.sick {
                 continue;
             }
             let requests = requests(facts, peers, round.id);

@@ -29,8 +29,8 @@ struct Verification {
     check: CheckId,
     request: HeartbeatRequest,
     finding: Option<Finding>,
-    /// Whether the suspect reported that it is hung, which makes further requests pointless.
-    is_hung: bool,
+    /// Whether the suspect reported that it is sick, which makes further requests pointless.
+    is_sick: bool,
 }
 
 /// The verifications that run.
@@ -68,7 +68,7 @@ impl Verifications {
             return;
         }
         let request = HeartbeatRequest::new(facts, rng, suspect, Reason::Silent);
-        let mut verification = Verification { checker, check, request, finding: None, is_hung: false };
+        let mut verification = Verification { checker, check, request, finding: None, is_sick: false };
         verification.send_requests(facts, out);
         self.running.push(verification);
     }
@@ -101,7 +101,7 @@ impl Verifications {
         match finding(facts, outcome) {
             Some(finding) => v.find(finding, out),
             None if outcome == ProbeOutcome::Reset => v.request.handle_reset(facts, out),
-            None => v.is_hung |= outcome == ProbeOutcome::Sick,
+            None => v.is_sick |= outcome == ProbeOutcome::Sick,
         }
         true
     }
@@ -144,7 +144,7 @@ impl Verifications {
 impl Verification {
     /// Sends a heartbeat request and opens a connection, unless the finding is final.
     fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.is_hung || self.finding == Some(Finding::Alive) || self.request.sent == ATTEMPTS {
+        if self.is_sick || self.finding == Some(Finding::Alive) || self.request.sent == ATTEMPTS {
             self.request.skip(facts.now);
             return;
         }

@@ -223,7 +223,7 @@ impl RemovalVoteRequests {
     }
 }
 
-/// Whether any message came from `id` within R, even one that says it is isolated or hung.
+/// Whether any message came from `id` within R, even one that says it is isolated or sick.
 fn is_heard(facts: &Facts, id: &MemberId) -> bool {
     let span = facts.timing().removal_silence();
     facts.contacts.get(id).is_some_and(|record| record.is_heard(facts.now, span))

@@ -6,7 +6,7 @@
 //! suspect for the longer removal timeout (R). It then sends no more acks until the next view.
 //! Majorities overlap, so a majority of these votes proves that the lease has expired.
 //!
-//! The hard case is a suspect that keeps sending, but says that it is hung or isolated. That counts
+//! The hard case is a suspect that keeps sending, but says that it is sick or isolated. That counts
 //! as silence, yet its messages are still acked. The voter first stops the acks, and grants once
 //! the last one is R old. If the suspect is deaf, the acks [stop earlier](skips_acks).
 
@@ -105,7 +105,7 @@ impl RemovalVotes {
     /// Handles a sign of life from a suspect. If it was sent after the check started, notifies
     /// the proposer and drops the vote, unless that is already granted.
     pub(crate) fn handle_contact(&mut self, facts: &Facts, contact: &Contact, out: &mut Outbox) {
-        // A message is no sign of life if it is stale, or says that its sender is hung or isolated.
+        // A message is no sign of life if it is stale, or says that its sender is sick or isolated.
         if !contact.counts {
             return;
         }

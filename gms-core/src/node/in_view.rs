@@ -253,7 +253,7 @@ impl InView {
     pub(super) fn flags(&self) -> Flags {
         Flags {
             isolated: self.facts.isolated,
-            sick: self.facts.hung,
+            sick: self.facts.sick,
             paused: self.facts.is_coordinator() && self.health.is_paused(&self.facts),
             leaving: self.facts.leaving,
         }

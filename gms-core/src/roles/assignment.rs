@@ -331,7 +331,7 @@ impl<'a> Assigner<'a> {
         };
         if facts.is_me(&member.id) {
             let renews = |id: &MemberId| facts.is_me(id) || is_heard(facts, id, deaf_after) && !is_deaf(id);
-            return !facts.isolated && !facts.hung && facts.view.is_majority(renews);
+            return !facts.isolated && !facts.sick && facts.view.is_majority(renews);
         }
         facts.contacts.get(&member.id).is_some_and(|record| {
             let flags = record.flags();

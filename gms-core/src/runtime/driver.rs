@@ -452,8 +452,8 @@ impl Driver {
 
     /// Checks the application's watchdogs, and rejoins if that is due.
     fn check_watchdogs_and_rejoin(&mut self, now: Timestamp) {
-        if let Some(hung) = self.watchdogs.poll(now) {
-            self.handle_input(now, Input::Command(Command::SetSick(hung)));
+        if let Some(sick) = self.watchdogs.poll(now) {
+            self.handle_input(now, Input::Command(Command::SetSick(sick)));
         }
         if self.engine.is_rejoin_due(now)
             && !self.waits_to_restart(now)
@@ -474,7 +474,7 @@ impl Driver {
         self.me = Arc::new(self.engine.record().clone());
         self.resolver.refresh_all();
         self.seeds_changed = true;
-        if self.watchdogs.is_hung() {
+        if self.watchdogs.is_sick() {
             self.handle_input(now, Input::Command(Command::SetSick(true)));
         }
         Ok(())

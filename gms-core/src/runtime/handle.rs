@@ -448,7 +448,7 @@ impl Gms {
 
     /// Creates a watchdog that you must [feed](Watchdog::feed) at least once per `timeout`.
     ///
-    /// Otherwise the member reports itself as hung, and the cluster removes it.
+    /// Otherwise the member reports itself as sick, and the cluster removes it.
     pub fn watchdog(&self, timeout: Duration) -> Watchdog {
         Watchdog::new(timeout, &self.inner.requests)
     }

@@ -11,7 +11,7 @@ use crate::runtime::watchdog_state::WatchdogState;
 
 /// Ties the member's health to the application's: feed it more often than its timeout.
 ///
-/// While it is overdue, the member reports itself as hung, even in a final check. The cluster then
+/// While it is overdue, the member reports itself as sick, even in a final check. The cluster then
 /// removes it as if it were silent. Feeding clears that state, and dropping the watchdog disables
 /// it.
 #[derive(Debug)]

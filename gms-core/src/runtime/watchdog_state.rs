@@ -2,7 +2,7 @@
 //!
 //! Heartbeats come from the member's own thread, so they continue if the application hangs. An
 //! application can therefore create watchdogs, and must feed each within its timeout. While one is
-//! overdue, the member reports itself as hung. A pause of the whole process extends the deadlines.
+//! overdue, the member reports itself as sick. A pause of the whole process extends the deadlines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -50,7 +50,7 @@ impl WatchdogState {
 #[derive(Debug, Default)]
 pub(super) struct Watchdogs {
     dogs: Vec<Arc<WatchdogState>>,
-    hung: bool,
+    sick: bool,
 }
 
 impl Watchdogs {
@@ -59,8 +59,8 @@ impl Watchdogs {
     }
 
     /// Whether the application is hung.
-    pub(super) const fn is_hung(&self) -> bool {
-        self.hung
+    pub(super) const fn is_sick(&self) -> bool {
+        self.sick
     }
 
     /// Returns when the next watchdog expires.
@@ -73,18 +73,18 @@ impl Watchdogs {
     /// unchanged.
     pub(super) fn poll(&mut self, now: Timestamp) -> Option<bool> {
         self.dogs.retain(|dog| !dog.detached.load(Ordering::Acquire));
-        let mut hung = false;
+        let mut sick = false;
         for dog in &self.dogs {
             // Set the flag before reading the deadline, so that a concurrent feed sees it and wakes
             // the loop.
             dog.overdue.store(true, Ordering::SeqCst);
             let overdue = now >= dog.deadline();
             dog.overdue.store(overdue, Ordering::SeqCst);
-            hung |= overdue;
+            sick |= overdue;
         }
-        let changed = hung != self.hung;
-        self.hung = hung;
-        changed.then_some(hung)
+        let changed = sick != self.sick;
+        self.sick = sick;
+        changed.then_some(sick)
     }
 
     /// Extends all deadlines by a pause of the process, in which no watchdog could be fed.

@@ -72,7 +72,7 @@ pub(super) struct Exchange {
     /// The newest ack for each state of the peer, newest state last.
     acks: Vec<Acked>,
     newest_ack_number: u64,
-    /// The newest send time that the peer acked while it had a quorum and was not hung.
+    /// The newest send time that the peer acked while it had a quorum and was not sick.
     pub(super) proved: Option<Timestamp>,
     pub(super) newest_view: ViewId,
     /// The flags of the newest message.

@@ -1,8 +1,8 @@
 //! What this member knows first-hand about one peer: when each last heard the other.
 //!
 //! Failure detection measures silence from the last *contact*. A message counts as contact only if
-//! its sequence number is new, and its sender is neither `isolated` (without a quorum) nor `sick`
-//! (hung). Its ack ([`Echo`]) shows when the peer last heard us.
+//! its sequence number is new, and its sender is neither `isolated` (without a quorum) nor `sick`.
+//! Its ack ([`Echo`]) shows when the peer last heard us.
 //!
 //! In big clusters, silence can be normal. A peer that is not *expected* sends us no heartbeats.
 

@@ -199,10 +199,10 @@ fn forged_errors_start_few_probes() {
 }
 
 #[test]
-fn isolated_and_hung_members_do_not_probe() {
+fn isolated_and_sick_members_do_not_probe() {
     for (isolated, sick) in [(true, false), (false, true)] {
         let mut test = idle(5, 2);
-        (test.isolated, test.hung) = (isolated, sick);
+        (test.isolated, test.sick) = (isolated, sick);
         test.watch_ends(WatchEnd::Broken);
         test.finds_nobody_at(4);
         assert!(test.lines_with("connect").is_empty());

@@ -117,7 +117,7 @@ fn overloaded_peers_get_few_requests() {
 }
 
 #[test]
-fn a_hung_peer_is_quiet() {
+fn a_sick_peer_is_quiet() {
     let mut m0 = Observer::new(view_of(2));
     m0.flags.sick = true;
     assert!(m0.run(1_000, &[1]).ends_with("300 m1 is quiet"));

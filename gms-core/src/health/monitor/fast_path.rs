@@ -114,7 +114,7 @@ impl Health {
     /// Whether this member has proof against `member`, has not reported it yet, and may do so.
     //= docs/protocol.md#fd-34
     fn may_prove(&self, facts: &Facts, member: &MemberId) -> bool {
-        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.hung;
+        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
         self.crash_signals.proof(member).is_ok() && (self.may_suspect(facts, member) || may_report_again)
     }
 

@@ -126,7 +126,7 @@ impl Health {
     /// Refutes a suspect report about us, with heartbeats to the reporter and the coordinator.
     //= docs/protocol.md#fd-14
     pub(super) fn defend(&self, facts: &Facts, reporter: MemberId, out: &mut Outbox) {
-        if facts.hung {
+        if facts.sick {
             return;
         }
         let heartbeat = || DatagramBody::Heartbeat { answers: Answers::Nothing };

@@ -41,7 +41,7 @@ fn a_healthy_member_answers_its_own_requests() {
     test.with(|h, s, out| h.handle_heartbeat_request(s, id(0), id(1), request, out));
     assert_eq!(test.lines(), ["0 answer to m0"]);
     test.with(|h, s, out| h.handle_heartbeat_request(s, id(0), id(2), request, out));
-    test.hung = true;
+    test.sick = true;
     test.with(|h, s, out| h.handle_heartbeat_request(s, id(0), id(1), request, out));
     assert!(test.lines().is_empty());
 }
@@ -126,12 +126,12 @@ fn isolated_and_sick_members_accuse_nobody() {
     for (isolated, sick) in [(true, false), (false, true)] {
         let mut test = Fixture::new(5, 2);
         test.isolated = isolated;
-        test.hung = sick;
+        test.sick = sick;
         test.pass(3000, &[0, 1]);
         assert!(!test.health.is_suspect(&id(3)));
         assert!(test.lines().iter().all(|line| line.ends_with("ask m3")), "it asks its successor alone");
         test.isolated = false;
-        test.hung = false;
+        test.sick = false;
         test.pass(260, &[0, 1]);
         assert!(test.health.is_suspect(&id(3)), "what failed is accused as soon as it may be");
     }

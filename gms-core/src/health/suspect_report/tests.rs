@@ -100,7 +100,7 @@ fn a_suspect_defends_itself() {
     assert_eq!(test.lines(), ["0 heartbeat to m2", "0 heartbeat to m0"]);
     test.hears_accusation(0, 1, &[3], Flags::default());
     assert_eq!(test.lines(), ["0 heartbeat to m0"]);
-    test.hung = true;
+    test.sick = true;
     test.hears_accusation(0, 2, &[3], Flags::default());
     assert!(test.lines().is_empty());
 }

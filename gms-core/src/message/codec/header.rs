@@ -12,7 +12,7 @@
 //! has accepted for the next one. `number` is a sequence number. The ack names a message from the
 //! recipient, and how long ago that arrived.
 //!
-//! Flag bits 0 to 3 give the sender's state: isolated, sick (hung), paused, leaving. Bits 4 and 5
+//! Flag bits 0 to 3 give the sender's state: isolated, sick, paused, leaving. Bits 4 and 5
 //! announce `accepted` and the ack. Bit 6 marks a frame, and bit 7 a note (see [`Family`]).
 
 use crate::member::{ClusterTag, ShortId};

@@ -42,7 +42,7 @@ impl InView {
                 self.own_requests.start(&self.facts, ChangeRequest::ChangeSeeds { change, confirmed });
             }
             Command::Recover { lost } => self.recover(&lost),
-            Command::SetSick(is_hung) => self.facts.hung = is_hung,
+            Command::SetSick(is_sick) => self.facts.sick = is_sick,
             Command::SetTags(tags) => self.own_requests.amend(&self.facts, |me| me.tags = tags),
             Command::LimitWire(limit) => {
                 // Cap the protocol version that we offer, but not below what we or the view need.
@@ -188,7 +188,7 @@ impl InView {
             return CheckAnswer::Elsewhere;
         }
         //= docs/protocol.md#fd-28
-        if self.facts.hung { CheckAnswer::Sick } else { CheckAnswer::Ok }
+        if self.facts.sick { CheckAnswer::Sick } else { CheckAnswer::Ok }
     }
 
     /// Handles the offer of a vote: our address is about to be added to the seeds as `seat`.
