@@ -211,7 +211,7 @@ pub enum Event {
     },
     /// The member has installed a new view.
     ViewInstalled(Arc<ViewChange>),
-    /// This member suspects another, or has received a suspect report.
+    /// This member suspects another, or has received an accusation.
     MemberSuspected {
         /// The suspect.
         member: Subject,
@@ -219,7 +219,7 @@ pub enum Event {
         by: Subject,
         /// Why the member is suspected.
         reason: Reason,
-        /// How long the reporter had not heard from the suspect.
+        /// How long the accuser had not heard from the suspect.
         silent_for: Duration,
     },
     /// This member has started the last check before a suspect's removal.

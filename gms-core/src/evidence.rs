@@ -1,9 +1,9 @@
 //! Why a member was suspected, checked or removed.
 //!
-//! Each removal carries its evidence, so that any member can explain it. First a member reports a
-//! suspect (an *accusation*). The *checker*, normally the coordinator, then runs a *final check*:
-//! it contacts the suspect, and asks two *verifiers* to do the same. An *incarnation* is one run of
-//! a member, with its own id.
+//! Each removal carries its evidence, so that any member can explain it. First a member *accuses* a
+//! suspect. The *checker*, normally the coordinator, then runs a *final check*: it contacts the
+//! suspect, and asks two *verifiers* to do the same. An *incarnation* is one run of a member, with
+//! its own id.
 //!
 //! Removing a member for silence also needs *removal votes* from a majority of the voters. Each
 //! promises to stop renewing the suspect's lease. A crash shows sooner: it ends the *watch
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::MemberId;
 
-/// Maximum number of suspect reports kept in one record; later ones are counted in
+/// Maximum number of accusations kept in one record; later ones are counted in
 /// [`Evidence::more_accusations`].
 pub const ACCUSATIONS_MAX: usize = 8;
 /// Maximum number of removal votes listed in [`Evidence::fenced_by`].
@@ -39,15 +39,15 @@ pub enum Reason {
     /// The suspect is silent, and is the coordinator (the leader) or ahead of the checker in the
     /// line to succeed it.
     InOffice,
-    /// A fresh connection to its address was refused, and the reporter has no proof of death.
+    /// A fresh connection to its address was refused, and the accuser has no proof of death.
     Refused,
-    /// The reporter's watch connection proved that the process has died, and the next connection
+    /// The accuser's watch connection proved that the process has died, and the next connection
     /// found it gone.
     Disconnected,
 }
 
 impl Reason {
-    /// Whether the reporter saw for itself that the member no longer listens at its address.
+    /// Whether the accuser saw for itself that the member no longer listens at its address.
     pub const fn is_refusal(self) -> bool {
         matches!(self, Self::Refused | Self::Disconnected)
     }
@@ -126,16 +126,16 @@ pub enum Verdict {
     Silent,
 }
 
-/// A suspect report: one member's statement that it suspects another.
+/// One member's statement that it suspects another.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Accusation {
-    /// The reporting member.
+    /// The accuser.
     pub by: MemberId,
-    /// Why the reporter suspects the member.
+    /// Why the accuser suspects the member.
     pub reason: Reason,
-    /// How long the reporter had not heard the member.
+    /// How long the accuser had not heard the member.
     pub silent_for: Duration,
-    /// How long before the verdict the suspect report arrived.
+    /// How long before the verdict the accusation arrived.
     pub age: Duration,
 }
 
@@ -181,9 +181,9 @@ pub struct Evidence {
     pub checker: MemberId,
     /// Why the final check was started.
     pub reason: Reason,
-    /// Suspect reports, in the order of arrival.
+    /// Accusations, in the order of arrival.
     pub accusations: Vec<Accusation>,
-    /// The number of suspect reports omitted beyond [`ACCUSATIONS_MAX`].
+    /// The number of accusations omitted beyond [`ACCUSATIONS_MAX`].
     pub more_accusations: u32,
     /// How long the checker had not heard the member at the verdict.
     pub silent_for: Duration,

@@ -11,8 +11,9 @@
 //!    Other first-hand messages count as signs of life too, but hearsay never does.
 //! 3. **Heartbeat request** ([`heartbeat_request`]). After T of silence, the watcher asks the
 //!    member directly, four times within T/4. Any sign of life ends this check.
-//! 4. **Suspect report** ([`suspect_report`]). If the member stays silent, the watcher reports it
-//!    to the voters, and moves on along the ring. The suspect gets the report too, and can respond.
+//! 4. **Accusation** ([`accusation`]). If the member stays silent, the watcher sends an accusation
+//!    to the voters, and moves on along the ring. The suspect gets the accusation too, and can
+//!    respond.
 //! 5. **Final check** ([`final_check`]). The coordinator sends its own heartbeat requests, opens a
 //!    connection to the suspect, and asks two other members to do the same. The verdict is
 //!    `alive`, `gone` (the process has ended) or `silent` (no sign of life for 1.25 T).
@@ -26,14 +27,14 @@
 //! to step 4, and the removal takes milliseconds ([`crash_signals`]).
 //!
 //! The coordinator receives every member's heartbeats, so it starts step 5 after T of silence even
-//! without a report. If the coordinator itself is the suspect, the next voter runs the check.
+//! without an accusation. If the coordinator itself is the suspect, the next voter runs the check.
 //!
 //! An application need not wait for any of this: [`early_warning`] reports a quiet member after 0.3 T.
 //!
 //! # When the observer is at fault
 //!
 //! A member that was paused does not count that time as its peers' silence ([`pause`]). A member
-//! that no majority hears is *isolated* ([`isolation`]). It reports no suspects, and it loses its
+//! that no majority hears is *isolated* ([`isolation`]). It accuses no member, and it loses its
 //! [`lease`], the right to act, before the others can remove it for silence.
 //!
 //! # The code
@@ -41,6 +42,7 @@
 //! [`Health`] connects the steps, and [`peers`] holds their state. [`checker`] manages the
 //! running final checks, and [`verification`] is the helpers' side of one. None of them does I/O.
 
+mod accusation;
 mod checker;
 mod clearing;
 mod crash_signals;
@@ -57,10 +59,9 @@ pub(crate) mod pause;
 mod peers;
 pub(crate) mod quorum_state;
 pub(crate) mod quorum_watch;
-mod received_reports;
+mod received_accusations;
 mod removal;
 mod ring;
-mod suspect_report;
 mod verdict;
 mod verification;
 

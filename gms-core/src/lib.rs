@@ -39,7 +39,7 @@
 //! 1. The members form a ring, and each one watches the heartbeats of its successor.
 //! 2. If the successor is silent for the member timeout (5 s by default), its watcher sends it a
 //!    heartbeat request.
-//! 3. If no response comes, the watcher sends a suspect report to the *coordinator*, the voter that
+//! 3. If no response comes, the watcher sends an accusation to the *coordinator*, the voter that
 //!    proposes views.
 //! 4. The coordinator makes a final check, with datagrams and a new connection. It doesn't wait for
 //!    the report if it notices the silence itself.

@@ -1,7 +1,7 @@
 //! The checker's side of all final checks: starts them, and routes events to the right one.
 //!
 //! A [`FinalCheck`] is the last test of one suspect before its removal. The checker is normally
-//! the coordinator. It runs at most one check per suspect, and later suspect reports join that
+//! the coordinator. It runs at most one check per suspect, and later accusations join that
 //! check. A check is *official* if its verdict may remove the suspect, rather than only inform a
 //! user. A function returns [`CheckResult`] when its event decides a check or revokes a verdict.
 //!
@@ -16,12 +16,12 @@ use crate::event::Event;
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict};
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
+use crate::health::accusation;
 use crate::health::final_check::FinalCheck;
 use crate::health::head_start;
 use crate::health::peers::{Peer, Peers};
-use crate::health::received_reports::SuspectReport;
+use crate::health::received_accusations::ActiveAccusation;
 use crate::health::removal::revoke;
-use crate::health::suspect_report;
 use crate::health::verdict::{CheckResult, PROOF_MAX};
 use crate::io::ProbeId;
 use crate::io::outbox::Outbox;
@@ -119,22 +119,23 @@ pub(super) fn start(
     barred.extend(peers.those(Peer::is_in_question));
     for (suspect, reason) in found {
         out.event(Event::FinalCheckStarted { member: facts.subject(suspect), reason: *reason });
-        let reports = suspect_report::reports_about(facts, peers, suspect);
-        if !reports.is_empty() {
-            // Reports start at most one check per suspect and check timeout.
+        let accusations = accusation::accusations_against(facts, peers, suspect);
+        if !accusations.is_empty() {
+            // Accusations start at most one check per suspect and check timeout.
             peers.of_mut(*suspect).next_check_at = facts.now + facts.timing().check_timeout;
         }
         for check in peers.iter_mut().filter_map(|(_, peer)| peer.final_check.as_mut()) {
             check.replace_verifier(facts, suspect, &barred, rng, out);
         }
         let mut check = if let Some(mut check) = head_start::take(facts, peers.of_mut(*suspect), out) {
-            check.adopt(facts, *reason, is_official, reports);
+            check.adopt(facts, *reason, is_official, accusations);
             for verifier in &barred {
                 check.replace_verifier(facts, verifier, &barred, rng, out);
             }
             check
         } else {
-            let mut check = FinalCheck::new(facts, (*suspect, *reason), is_official, reports, &barred, rng);
+            let mut check =
+                FinalCheck::new(facts, (*suspect, *reason), is_official, accusations, &barred, rng);
             check.send_requests(facts, out);
             if check.needs_no_grace() {
                 check.overlap_recheck(facts);
@@ -149,11 +150,16 @@ pub(super) fn start(
     }
 }
 
-/// Adds a suspect report to the running check, if any, which makes that check official.
+/// Adds an accusation to the running check, if any, which makes that check official.
 //= docs/protocol.md#fd-24
-pub(super) fn add_report(facts: &Facts, peers: &mut Peers, suspect: &MemberId, report: &SuspectReport) {
+pub(super) fn add_accusation(
+    facts: &Facts,
+    peers: &mut Peers,
+    suspect: &MemberId,
+    accusation: &ActiveAccusation,
+) {
     if let Some(check) = peers.known(suspect).and_then(|peer| peer.final_check.as_mut()) {
-        check.add_report(facts, report.clone());
+        check.add_accusation(facts, accusation.clone());
         let due = check.due(facts);
         peers.continue_final_checks(due);
     }

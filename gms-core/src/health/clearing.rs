@@ -45,7 +45,7 @@ impl Peers {
         timing.member_timeout * (1 << times.saturating_sub(1).min(DOUBLINGS_MAX))
     }
 
-    /// Returns when the member's silence justifies a final check without a suspect report.
+    /// Returns when the member's silence justifies a final check without an accusation.
     pub(super) fn final_check_due(&self, record: &Record, timing: &Timing) -> Timestamp {
         self.watched_since(record) + self.timeout(&record.id(), timing)
     }

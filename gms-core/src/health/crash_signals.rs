@@ -8,7 +8,7 @@
 //!
 //! A watch connection starts with a handshake that identifies the process at the other end. If
 //! the kernel there later closes it, that can be [proof of death](crate::model::proof). This member then
-//! passes the proof to the coordinator, in its report that it suspects the successor.
+//! passes the proof to the coordinator, in its accusation of the successor.
 
 use std::time::Duration;
 

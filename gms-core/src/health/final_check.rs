@@ -1,6 +1,6 @@
 //! The final check: the coordinator's last test of a suspect before its removal.
 //!
-//! A suspect report may only mean that the reporter has a bad link. So the checker tries three
+//! An accusation may only mean that the accuser has a bad link. So the checker tries three
 //! paths at once: heartbeat requests, a *probe* (a request on a new connection), and two
 //! *verifiers*, members that try the same from their hosts. The verdict is:
 //!
@@ -27,7 +27,7 @@ use crate::evidence::{ACCUSATIONS_MAX, Evidence, Finding, ProbeOutcome, Reason, 
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
-use crate::health::received_reports::SuspectReport;
+use crate::health::received_accusations::ActiveAccusation;
 use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::io::outbox::Outbox;
 use crate::io::{CommandToken, ProbeId};
@@ -61,8 +61,8 @@ pub(super) struct FinalCheck {
     request: HeartbeatRequest,
     /// Whether the verdict may remove the suspect, rather than only inform a user.
     is_official: bool,
-    suspect_reports: Vec<SuspectReport>,
-    /// The number of suspect reports (accusations) that did not fit into `suspect_reports`.
+    accusations: Vec<ActiveAccusation>,
+    /// The number of accusations that did not fit into `accusations`.
     more_accusations: u32,
     /// The user commands that wait for the verdict.
     tokens: Vec<CommandToken>,
@@ -87,18 +87,18 @@ impl FinalCheck {
         facts: &Facts,
         (suspect, reason): (MemberId, Reason),
         is_official: bool,
-        reports: Vec<SuspectReport>,
+        accusations: Vec<ActiveAccusation>,
         barred: &BTreeSet<MemberId>,
         rng: &mut Rng,
     ) -> Self {
         let is_barred = |id: &MemberId| barred.contains(id);
-        let chosen = verifiers::choose(facts, &suspect, &reports, &is_barred, verifiers::WANTED, rng);
+        let chosen = verifiers::choose(facts, &suspect, &accusations, &is_barred, verifiers::WANTED, rng);
         let id = CheckId(rng.u64(..));
         let mut check = Self {
             id,
             request: HeartbeatRequest::new(facts, rng, suspect, reason),
             is_official,
-            suspect_reports: Vec::new(),
+            accusations: Vec::new(),
             more_accusations: 0,
             tokens: Vec::new(),
             late_from: facts.now + facts.timing().removal_silence(),
@@ -110,24 +110,24 @@ impl FinalCheck {
             is_unreachable: false,
             has_lost_watcher: false,
         };
-        for report in reports {
-            check.add(report);
+        for accusation in accusations {
+            check.add(accusation);
         }
         check
     }
 
-    /// Turns a [head start](super::head_start) into the check that `reports` or a user have asked for.
+    /// Turns a [head start](super::head_start) into the check that `accusations` or a user have asked for.
     pub(super) fn adopt(
         &mut self,
         facts: &Facts,
         reason: Reason,
         is_official: bool,
-        reports: Vec<SuspectReport>,
+        accusations: Vec<ActiveAccusation>,
     ) {
         self.request.reason = reason;
         self.is_official = is_official;
-        for report in reports {
-            self.add(report);
+        for accusation in accusations {
+            self.add(accusation);
         }
         // The view may have gained a third member meanwhile.
         self.handle_view_installed(facts);
@@ -150,30 +150,30 @@ impl FinalCheck {
         self.request.probe == Some(probe) || self.early_recheck == EarlyRecheck::Running(probe)
     }
 
-    /// Adds a suspect report to the running check, which makes the check official.
-    pub(super) fn add_report(&mut self, facts: &Facts, report: SuspectReport) {
+    /// Adds an accusation to the running check, which makes the check official.
+    pub(super) fn add_accusation(&mut self, facts: &Facts, accusation: ActiveAccusation) {
         self.is_official = true;
-        self.add(report);
+        self.add(accusation);
         self.consider_grace(facts);
     }
 
-    /// Adds a report to the evidence. A repeat only matters if it now has *proof of death*
+    /// Adds an accusation to the evidence. A repeat only matters if it now has *proof of death*
     /// (`Disconnected`): the watcher saw the suspect's kernel close their connection.
-    fn add(&mut self, report: SuspectReport) {
-        if let Some(known) = self.suspect_reports.iter_mut().find(|a| a.by == report.by) {
-            if report.reason == Reason::Disconnected {
-                known.reason = report.reason;
+    fn add(&mut self, accusation: ActiveAccusation) {
+        if let Some(known) = self.accusations.iter_mut().find(|a| a.by == accusation.by) {
+            if accusation.reason == Reason::Disconnected {
+                known.reason = accusation.reason;
             }
             return;
         }
-        if self.suspect_reports.len() == ACCUSATIONS_MAX {
+        if self.accusations.len() == ACCUSATIONS_MAX {
             self.more_accusations = self.more_accusations.saturating_add(1);
-            // Proof of death must be in the evidence, however many reports came first.
-            if report.reason == Reason::Disconnected {
-                self.suspect_reports[ACCUSATIONS_MAX - 1] = report;
+            // Proof of death must be in the evidence, however many accusations came first.
+            if accusation.reason == Reason::Disconnected {
+                self.accusations[ACCUSATIONS_MAX - 1] = accusation;
             }
         } else {
-            self.suspect_reports.push(report);
+            self.accusations.push(accusation);
         }
     }
 
@@ -216,7 +216,7 @@ impl FinalCheck {
         out: &mut Outbox,
     ) {
         if self.stage == Stage::Asking {
-            self.verifiers.replace(facts, verifier, &self.suspect_reports, barred, rng, out);
+            self.verifiers.replace(facts, verifier, &self.accusations, barred, rng, out);
         }
     }
 
@@ -401,7 +401,7 @@ impl FinalCheck {
         let evidence = Arc::new(Evidence {
             checker: facts.me.id,
             reason: self.request.reason,
-            accusations: self.suspect_reports.iter().map(|a| a.record(facts.now)).collect(),
+            accusations: self.accusations.iter().map(|a| a.record(facts.now)).collect(),
             more_accusations: self.more_accusations,
             silent_for: facts.now.since(last),
             check_took: facts.now.since(self.request.started_at),

@@ -1,12 +1,12 @@
 //! Lets the checker begin a final check while the dead member's watcher still probes.
 //!
-//! A watcher with proof of death reports only after its own probe is refused, which takes a round trip.
+//! A watcher with proof of death accuses only after its own probe is refused, which takes a round trip.
 //! So it first sends the checker a *hint*. The checker then runs the final check in advance: that is
-//! the *head start*. When the report arrives, the check has usually had its refusals already.
+//! the *head start*. When the accusation arrives, the check has usually had its refusals already.
 //!
 //! The hint is no evidence. A head start reaches no verdict, and tells the application nothing. It ends
-//! at any finding but a refusal, or when the report is overdue. Until then, the removal of other members
-//! waits for that report, so that members who died together leave in one view.
+//! at any finding but a refusal, or when the accusation is overdue. Until then, the removal of other
+//! members waits for that accusation, so that members who died together leave in one view.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ pub(super) fn begin(
     out: &mut Outbox,
 ) {
     let mut barred = BTreeSet::from_iter(peers.those(Peer::is_in_question));
-    // Its report will say what it found.
+    // Its accusation will say what it found.
     barred.insert(watcher);
     let mut check = FinalCheck::new(facts, (suspect, Reason::Disconnected), false, Vec::new(), &barred, rng);
     check.send_requests(facts, out);
@@ -63,7 +63,7 @@ pub(super) fn take(facts: &Facts, peer: &mut Peer, out: &mut Outbox) -> Option<B
     peer.head_start.take().map(|it| it.check)
 }
 
-/// Returns the members whose head start awaits a report from `watcher`.
+/// Returns the members whose head start awaits an accusation from `watcher`.
 pub(super) fn hinted_by(peers: &Peers, watcher: &MemberId) -> Vec<MemberId> {
     peers.those(|peer| peer.head_start.as_ref().is_some_and(|it| it.watcher == *watcher))
 }
@@ -111,7 +111,7 @@ pub(super) fn handle_probe_done(
         let Some(head_start) = peer.head_start.as_mut().filter(|it| it.check.is_probed_by(probe)) else {
             continue;
         };
-        // A dying process's listener may still reset us. The check after the report finds it closed.
+        // A dying process's listener may still reset us. The check after the accusation finds it closed.
         let goes_on = outcome == ProbeOutcome::Refused
             && head_start.check.handle_probe_done(facts, probe, outcome, out).is_none();
         if !goes_on {
@@ -125,7 +125,7 @@ pub(super) fn handle_probe_done(
 pub(super) fn handle_timeout(facts: &Facts, peer: &mut Peer, out: &mut Outbox) {
     end_if_expired(facts, peer, out);
     if let Some(head_start) = &mut peer.head_start {
-        // The check's other timers lead to a verdict, so they wait for the report.
+        // The check's other timers lead to a verdict, so they wait for the accusation.
         head_start.check.start_early_recheck_if_due(facts, out);
     }
 }

@@ -1,14 +1,14 @@
 //! [`Health`] connects the steps of failure detection, and is the node's interface to them.
 //!
-//! Each member watches its successor in a ring, and reports it as a suspect if it stays silent. The
+//! Each member watches its successor in a ring, and accuses it if it stays silent. The
 //! *acting checker*, normally the coordinator, then runs a *final check* with the help of two
 //! *verifiers*. That either clears the suspect or leaves a verdict, which leads to its removal.
 //! A *sweep* is the checker's scan for members that need a final check.
 //!
-//! The messages call a suspect report an *accusation*. A final check is *official* if its verdict
-//! may remove the suspect, rather than only inform a user.
+//! A final check is *official* if its verdict may remove the suspect, rather than only inform a
+//! user.
 //!
-//! The observer itself may be at fault. So a member reports no suspects while it is *isolated*
+//! The observer itself may be at fault. So a member accuses no other while it is *isolated*
 //! (without a quorum) or its application is hung, and its own pauses extend all checks.
 //! [`Contacts`](crate::facts::contacts::Contacts) records when each member was last heard.
 
@@ -26,14 +26,14 @@ use crate::event::{Event, MemberStatus};
 use crate::evidence::{Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
+use crate::health::accusation::Suspicions;
 use crate::health::crash_signals::CrashSignals;
 use crate::health::link_watch::link_report;
 use crate::health::pause::PauseDetector;
 use crate::health::peers::{Peer, Peers, Timers};
-use crate::health::suspect_report::Suspicions;
 use crate::health::verdict::{CheckResult, VerdictInForce};
 use crate::health::verification::Verifications;
-use crate::health::{checker, head_start, removal, ring, suspect_report};
+use crate::health::{accusation, checker, head_start, removal, ring};
 use crate::io::outbox::Outbox;
 use crate::io::{CommandResult, CommandToken, ProbeId};
 use crate::member::MemberId;
@@ -130,41 +130,41 @@ impl Health {
         }
     }
 
-    /// Records a suspect report. The acting checker also acks it and starts final checks.
+    /// Records an accusation. The acting checker also acks it and starts final checks.
     //= docs/protocol.md#fd-16
     pub(crate) fn handle_suspect_members(
         &mut self,
         facts: &Facts,
         from: MemberId,
         flags: Flags,
-        report_id: AccusationId,
+        accusation_id: AccusationId,
         requests: &[SuspectRequest],
         out: &mut Outbox,
     ) {
         let can_judge = !flags.isolated && !flags.paused && !flags.leaving && !flags.sick;
         let is_credible = can_judge && !self.is_suspect(&from) && self.peers.of(&from).final_check.is_none();
-        let mut reported = Vec::new();
+        let mut accused = Vec::new();
         if requests.iter().any(|request| facts.is_me(&request.member)) {
             self.defend(facts, from, out);
         }
         for request in requests {
             if request.member != from && facts.is_other(&request.member) {
-                reported.push(request.member);
-                let reports = &mut self.peers.of_mut(request.member).suspect_reports;
-                if reports.note(facts.now, (from, report_id), request, is_credible) {
+                accused.push(request.member);
+                let accusations = &mut self.peers.of_mut(request.member).accusations;
+                if accusations.note(facts.now, (from, accusation_id), request, is_credible) {
                     self.announce(facts, request.member, from, request.reason, request.silent_for, out);
                 }
             }
         }
-        if reported.is_empty() || !self.is_acting_checker(facts) {
+        if accused.is_empty() || !self.is_acting_checker(facts) {
             return;
         }
         //= docs/protocol.md#fd-15
-        out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Accusation(report_id) });
-        for member in reported {
-            let report = self.peers.of(&member).suspect_reports.in_force().find(|a| a.by == from).cloned();
-            if let Some(report) = report {
-                checker::add_report(facts, &mut self.peers, &member, &report);
+        out.datagram(from, DatagramBody::Heartbeat { answers: Answers::Accusation(accusation_id) });
+        for member in accused {
+            let accusation = self.peers.of(&member).accusations.in_force().find(|a| a.by == from).cloned();
+            if let Some(accusation) = accusation {
+                checker::add_accusation(facts, &mut self.peers, &member, &accusation);
             }
         }
         self.sweep(facts, out);
@@ -274,7 +274,7 @@ impl Health {
     pub(crate) fn handle_view_installed(&mut self, facts: &Facts, out: &mut Outbox) {
         self.first_death_at = None;
         let dropped = self.peers.handle_view_installed(&facts.view);
-        self.suspicions.drop_empty_rounds(&self.peers);
+        self.suspicions.drop_empty_accusations(&self.peers);
         self.verifications.handle_view_installed(facts, out);
         self.crash_signals.handle_view_installed(facts, out);
         checker::handle_view_installed(facts, &mut self.peers);
@@ -344,7 +344,7 @@ impl Health {
         }
         self.update_watch_connection(facts, out);
         self.retry_probes(facts, out);
-        self.send_reports(facts, out);
+        self.send_accusations(facts, out);
     }
 
     /// Returns when to call [`Health::handle_timeout`], and why. Scans only recently troubled
@@ -377,7 +377,7 @@ impl Health {
     //= docs/protocol.md#vw-1
     pub(crate) fn proof_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let further = if reach::is_large(&facts.view) {
-            self.reports_expected_until(facts)
+            self.accusations_expected_until(facts)
         } else {
             self.responses_expected_until(facts)
         };
@@ -399,7 +399,7 @@ impl Health {
         let peer = self.peers.of(id);
         if peer.final_check.is_some() {
             MemberStatus::Checking
-        } else if peer.is_suspect() || peer.suspect_reports.is_any_in_force() {
+        } else if peer.is_suspect() || peer.accusations.is_any_in_force() {
             MemberStatus::Suspect
         } else if peer.check.is_some() {
             MemberStatus::Checking
@@ -408,10 +408,10 @@ impl Health {
         }
     }
 
-    /// Returns the start of the oldest suspicion, ours or reported, that no checker has resolved.
+    /// Returns the start of the oldest suspicion, ours or an accuser's, that no checker has resolved.
     pub(crate) fn awaits_response_since(&self) -> Option<Timestamp> {
         let peers = self.peers.iter().map(|(_, peer)| peer);
-        let since = |peer: &Peer| [peer.suspicion.map(|s| s.since), peer.suspect_reports.credible_since()];
+        let since = |peer: &Peer| [peer.suspicion.map(|s| s.since), peer.accusations.credible_since()];
         peers.flat_map(since).flatten().min()
     }
 
@@ -454,7 +454,7 @@ impl Health {
         facts.is_other(id) && !facts.isolated && !facts.sick && !self.is_suspect(id)
     }
 
-    /// Suspects and reports `members`. The acting checker also starts their final checks.
+    /// Suspects and accuses `members`. The acting checker also starts their final checks.
     fn raise(
         &mut self,
         facts: &Facts,
@@ -466,19 +466,19 @@ impl Health {
         self.suspicions.raise(facts, &mut self.peers, &mut self.rng, members, (reason, replaced_by));
         let is_acting = self.is_acting_checker(facts);
         for id in members {
-            let Some(report) = suspect_report::own_report(facts, &self.peers, id) else { continue };
-            self.announce(facts, *id, facts.me.id, reason, report.silent_for, out);
+            let Some(accusation) = accusation::own_accusation(facts, &self.peers, id) else { continue };
+            self.announce(facts, *id, facts.me.id, reason, accusation.silent_for, out);
             if is_acting {
-                checker::add_report(facts, &mut self.peers, id, &report);
+                checker::add_accusation(facts, &mut self.peers, id, &accusation);
             }
         }
         self.peers.reconsider();
         self.sweep(facts, out);
-        self.send_reports(facts, out);
+        self.send_accusations(facts, out);
     }
 
-    /// Sends the suspect reports that are due.
-    fn send_reports(&mut self, facts: &Facts, out: &mut Outbox) {
+    /// Sends the accusations that are due.
+    fn send_accusations(&mut self, facts: &Facts, out: &mut Outbox) {
         if self.suspicions.poll_timeout().is_none_or(|at| facts.now < at) {
             return;
         }
@@ -512,14 +512,14 @@ impl Health {
         }
     }
 
-    /// Ends our suspicion of `member` and all reports about it. `by` is the member or its checker.
+    /// Ends our suspicion of `member` and all accusations about it. `by` is the member or its checker.
     //= docs/protocol.md#fd-32
     fn end_suspicion(&mut self, facts: &Facts, member: MemberId, by: MemberId, out: &mut Outbox) {
         let Some(peer) = self.peers.known(&member) else { return };
-        peer.suspect_reports.clear();
+        peer.accusations.clear();
         let was_announced = std::mem::take(&mut peer.is_announced);
         if peer.suspicion.take().is_some() {
-            self.suspicions.drop_empty_rounds(&self.peers);
+            self.suspicions.drop_empty_accusations(&self.peers);
             self.peers.reconsider();
         }
         if was_announced {
@@ -544,7 +544,7 @@ impl Health {
             self.peers.of_mut(ended.suspect).verdict = ended.in_force.take();
         }
         if ended.is_surely_dead {
-            // The dead member was watching its ring successor, and can't report on it any more.
+            // The dead member was watching its ring successor, and can't accuse it any more.
             checker::handle_watcher_died(facts, &mut self.peers, &ended.suspect);
         }
         let member = facts.subject(&ended.suspect);

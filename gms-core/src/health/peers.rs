@@ -11,7 +11,7 @@ use crate::config::Timing;
 use crate::evidence::Reason;
 use crate::health::final_check::FinalCheck;
 use crate::health::heartbeat_request::HeartbeatRequest;
-use crate::health::received_reports::ReceivedReports;
+use crate::health::received_accusations::ReceivedAccusations;
 use crate::health::verdict::VerdictInForce;
 use crate::member::MemberId;
 use crate::message::AccusationId;
@@ -25,8 +25,8 @@ pub(super) struct Peer {
     pub(super) check: Option<HeartbeatRequest>,
     /// Why this member suspects it.
     pub(super) suspicion: Option<Suspicion>,
-    /// Other members' suspect reports about it.
-    pub(super) suspect_reports: ReceivedReports,
+    /// Other members' accusations about it.
+    pub(super) accusations: ReceivedAccusations,
     /// Whether the application was told that it is suspected, and not yet that it is cleared.
     pub(super) is_announced: bool,
     /// When it was last cleared, until it has been heard for long enough.
@@ -43,7 +43,7 @@ pub(super) struct Peer {
     pub(super) probe_retry: Option<(Timestamp, CrashProbe)>,
     /// The earliest time at which a crash signal, such as an ICMP error, starts another probe.
     pub(super) next_probe_at: Timestamp,
-    /// The earliest time at which a suspect report starts another final check.
+    /// The earliest time at which an accusation starts another final check.
     pub(super) next_check_at: Timestamp,
     /// The earliest time to suspect it again because another process has its address.
     pub(super) next_address_report_at: Timestamp,
@@ -61,7 +61,7 @@ impl Peer {
         Self {
             check: None,
             suspicion: None,
-            suspect_reports: ReceivedReports::new(),
+            accusations: ReceivedAccusations::new(),
             is_announced: false,
             clearing: None,
             final_check: None,
@@ -85,13 +85,13 @@ impl Peer {
     /// Whether any member suspects it, or we check it. It then can't verify another suspect.
     pub(super) fn is_in_question(&self) -> bool {
         let is_checked = self.final_check.is_some() || self.head_start.is_some();
-        self.is_suspect() || self.suspect_reports.is_any_in_force() || is_checked
+        self.is_suspect() || self.accusations.is_any_in_force() || is_checked
     }
 
     /// Whether the record can be dropped.
     fn is_blank(&self, now: Timestamp) -> bool {
         let is_checked = self.check.is_some() || self.probe_retry.is_some();
-        let is_remembered = self.clearing.is_some() || !self.suspect_reports.is_empty();
+        let is_remembered = self.clearing.is_some() || !self.accusations.is_empty();
         let is_reported = self.is_announced || self.is_link_degraded;
         let waits = [
             self.next_probe_at,
@@ -133,15 +133,15 @@ pub(super) struct Suspicion {
     pub(super) reason: Reason,
     /// The other process that was found at the peer's address, if any.
     pub(super) replaced_by: Option<MemberId>,
-    /// The id of the suspect report in which we send this suspicion.
-    pub(super) round: AccusationId,
+    /// The id of the accusation in which we send this suspicion.
+    pub(super) accusation: AccusationId,
 }
 
-/// A final check that no report has asked for yet.
+/// A final check that no accusation has asked for yet.
 #[derive(Debug)]
 pub(super) struct HeadStart {
     pub(super) check: Box<FinalCheck>,
-    /// The member whose report is awaited.
+    /// The member whose accusation is awaited.
     pub(super) watcher: MemberId,
     /// Older refusals must not decide a later check.
     pub(super) expires_at: Timestamp,
@@ -242,15 +242,15 @@ impl Peers {
     /// Drops empty records, to keep the scan after each message short.
     pub(super) fn drop_blank(&mut self, now: Timestamp, timing: &Timing) {
         self.records.retain(|_, peer| {
-            peer.suspect_reports.expire(now, timing.member_timeout);
+            peer.accusations.expire(now, timing.member_timeout);
             !peer.is_blank(now)
         });
     }
 
-    /// Drops the reports of removed members, and takes their records out. Returns those records.
+    /// Drops the accusations of removed members, and takes their records out. Returns those records.
     pub(super) fn handle_view_installed(&mut self, view: &View) -> Vec<Peer> {
         let dropped = self.records.extract_if(.., |id, _| !view.contains(id)).map(|(_, peer)| peer).collect();
-        self.records.values_mut().for_each(|peer| peer.suspect_reports.handle_view_installed(view));
+        self.records.values_mut().for_each(|peer| peer.accusations.handle_view_installed(view));
         self.reconsider();
         dropped
     }

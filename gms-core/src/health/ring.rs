@@ -35,12 +35,12 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
         }
     }
     let failed: Vec<MemberId> = ended.iter().copied().filter(|id| has_failed(facts, peers, id)).collect();
-    let may_report = |id: &MemberId| can_judge(facts) && would_hear(facts, peers, id);
-    let reported: Vec<MemberId> = failed.iter().copied().filter(may_report).collect();
+    let may_accuse = |id: &MemberId| can_judge(facts) && would_hear(facts, peers, id);
+    let accused: Vec<MemberId> = failed.iter().copied().filter(may_accuse).collect();
     let watched = watched_index(facts, peers).map(|index| facts.contacts.at(index).id());
     for id in ended {
         let is_watched =
-            failed.contains(&id) && !reported.contains(&id) && watched == Some(id) && !is_suspended(facts);
+            failed.contains(&id) && !accused.contains(&id) && watched == Some(id) && !is_suspended(facts);
         let check = &mut peers.of_mut(id).check;
         match check {
             // The member is still silent, but the fault may be ours. Check it again.
@@ -51,7 +51,7 @@ pub(super) fn end_checks(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> 
             _ => *check = None,
         }
     }
-    reported
+    accused
 }
 
 /// Starts a check of the watched member if it has been silent too long, and sets the next timer.
@@ -95,7 +95,7 @@ pub(super) fn start_check_now(
 /// Whether checks are suspended, as they are for an isolated non-voter in a large cluster.
 ///
 /// When the voters stall, all members are isolated and seem silent to each other. Their requests
-/// would double the load, and none of them could report a suspect.
+/// would double the load, and none of them could accuse a member.
 //= docs/protocol.md#lv-11
 fn is_suspended(facts: &Facts) -> bool {
     facts.isolated && facts.is_non_voter_in_large_view()

@@ -194,7 +194,7 @@ impl Fixture {
     }
 
     /// Member `by` sends an accusation with this one entry.
-    pub(crate) fn hears_report(&mut self, by: u8, accusation: u64, entry: SuspectRequest) {
+    pub(crate) fn hears_request(&mut self, by: u8, accusation: u64, entry: SuspectRequest) {
         let (flags, accusation) = (Flags::default(), AccusationId(accusation));
         self.with(|h, s, out| h.handle_suspect_members(s, id(by), flags, accusation, &[entry], out));
     }

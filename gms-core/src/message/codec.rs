@@ -219,7 +219,7 @@ fn known_kind(reader: &Reader<'_>, kinds: usize) -> Result<u8, DecodeError> {
     }
 }
 
-/// Writes a heartbeat's body: the id of the request or suspect report that it answers, if any.
+/// Writes a heartbeat's body: the id of the request or accusation that it answers, if any.
 fn write_heartbeat(out: &mut Vec<u8>, answers: Answers) {
     let (variant, id) = match answers {
         Answers::Nothing => (0, None),

@@ -1,8 +1,8 @@
 //! The messages that travel as datagrams: failure detection and discovery.
 //!
 //! A member that misses a peer's heartbeats sends it a heartbeat request. Without a response, it
-//! sends a suspect report (an "accusation") to the coordinator. The coordinator runs a final check,
-//! and has other members verify the suspect, like SWIM's indirect probes.
+//! sends an accusation to the coordinator. The coordinator runs a final check, and has other
+//! members verify the suspect, like SWIM's indirect probes.
 //!
 //! For discovery, a joiner asks the seeds (the configured voters) for the coordinator.
 
@@ -34,7 +34,7 @@ pub enum Answers {
     Nothing,
     /// The heartbeat answers this request.
     Request(RequestId),
-    /// The heartbeat acknowledges this suspect report.
+    /// The heartbeat acknowledges this accusation.
     Accusation(AccusationId),
 }
 
@@ -45,7 +45,7 @@ pub struct SuspectRequest {
     pub member: MemberId,
     /// Why the member is suspected.
     pub reason: Reason,
-    /// How long the reporter has not heard from the suspect.
+    /// How long the accuser has not heard from the suspect.
     pub silent_for: Duration,
     /// The incarnation that answered at its address, for [`Reason::Replaced`].
     pub replaced_by: Option<MemberId>,
@@ -112,7 +112,7 @@ pub struct Membership {
 pub enum DatagramBody {
     /// A sign of life, sent every `heartbeat_interval` and on request. It has no response.
     Heartbeat {
-        /// The request or suspect report that the heartbeat responds to, if any.
+        /// The request or accusation that the heartbeat responds to, if any.
         answers: Answers,
     },
     /// Requests a heartbeat. The target responds if it is healthy.
@@ -124,10 +124,11 @@ pub enum DatagramBody {
         /// Why the sender asks for a heartbeat.
         reason: Reason,
     },
-    /// A suspect report, sent to the likely coordinators and to the suspects. The coordinator
-    /// acknowledges it with a heartbeat that names the report. Live suspects send a heartbeat too.
+    /// An accusation, sent to the likely coordinators and to the suspects. The coordinator
+    /// acknowledges it with a heartbeat that names the accusation. Live suspects send a heartbeat
+    /// too.
     SuspectMembers {
-        /// The report's id.
+        /// The accusation's id.
         accusation: AccusationId,
         /// The suspects, at most
         /// [`SUSPECT_REQUESTS_PER_DATAGRAM`](super::SUSPECT_REQUESTS_PER_DATAGRAM).

@@ -35,9 +35,9 @@ pub struct Frame {
 /// Bodies of frames.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum FrameBody {
-    /// A suspect report, like the datagram of the same name, but with the whole list.
+    /// An accusation, like the datagram of the same name, but with the whole list.
     SuspectMembers {
-        /// The report's id.
+        /// The accusation's id.
         accusation: AccusationId,
         /// The suspects.
         requests: Vec<SuspectRequest>,

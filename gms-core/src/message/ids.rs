@@ -13,7 +13,7 @@ macro_rules! id_type {
 id_type! {
     /// Identifies a heartbeat request. It is random, so that an old response can't pass for new.
     RequestId
-    /// Identifies one of a member's suspect reports.
+    /// Identifies one of a member's accusations.
     AccusationId
     /// Identifies one of a member's final checks, the last test of a suspect before its removal.
     CheckId

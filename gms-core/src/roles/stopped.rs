@@ -2,7 +2,7 @@
 //!
 //! Two owners of a role must never overlap, but waiting for a lease to expire is slow. The role
 //! passes on at once in three cases: the owner released it, the owner was removed for silence, or
-//! there is proof of its death. The proof is a suspect report that its watch connection closed. A
+//! there is proof of its death. The proof is an accusation that its watch connection closed. A
 //! member keeps that connection to its ring successor, and the kernel closes it when the process
 //! dies.
 //!

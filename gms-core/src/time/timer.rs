@@ -17,7 +17,7 @@ pub enum WakeReason {
     Watch,
     /// To repeat or end a check of a silent member.
     Check,
-    /// To repeat a suspect report.
+    /// To repeat an accusation.
     Suspicion,
     /// To continue or end a final check, the last test of a suspect.
     FinalCheck,

@@ -26,7 +26,7 @@ use crate::seeds::{SeedList, SeedName};
 pub struct Crashed {
     /// The removed member.
     pub member: MemberId,
-    /// The evidence for the removal: suspect reports, the final check and the removal votes.
+    /// The evidence for the removal: accusations, the final check and the removal votes.
     pub evidence: Arc<Evidence>,
 }
 

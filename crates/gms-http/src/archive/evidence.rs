@@ -1,7 +1,7 @@
 //! Turns the evidence about a suspected member into timed sentences for `gms why`.
 //!
-//! Members report a suspect (*accusations*). The coordinator then runs a *final check*, has other members
-//! (*verifiers*) probe it too, and reaches a verdict.
+//! Members accuse a suspect. The coordinator then runs a *final check*, has other members (*verifiers*)
+//! probe it too, and reaches a verdict.
 
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use crate::observe::{Look, Observer};
 
 /// The outputs that one input may cause in a cluster of any size.
 const OUTPUTS_BASE: usize = 64;
-/// The extra outputs allowed for each process. A heartbeat, a suspect report, a request for a
+/// The extra outputs allowed for each process. A heartbeat, an accusation, a request for a
 /// removal vote, a proposal, a new member list and their answers may go to each member at once.
 const OUTPUTS_PER_PROCESS: usize = 16;
 /// The extra outputs allowed for each role or shard: one view may end its turn, and begin the next.

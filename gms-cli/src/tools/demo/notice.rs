@@ -1,6 +1,6 @@
 //! Explains how the survivors in `gms demo` noticed that the *victims* had failed, from the members' traces.
 //!
-//! Members form a ring, and each watches the next. A watcher that loses contact sends a *suspect report*. Before
+//! Members form a ring, and each watches the next. A watcher that loses contact sends an *accusation*. Before
 //! the suspect is removed, a *final check* tries to reach it once more. An *early warning* only announces that a
 //! member is quiet, and removes nobody.
 

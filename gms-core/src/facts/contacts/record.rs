@@ -30,7 +30,7 @@ pub(crate) struct Contact {
     pub(crate) fresh: bool,
     /// The sender's state.
     pub(crate) flags: Flags,
-    /// The request or suspect report that the message responds to, if any.
+    /// The request or accusation that the message responds to, if any.
     pub(crate) answers: Answers,
     /// What the ack in it proves, if there is one.
     pub(crate) proof: Option<Proof>,

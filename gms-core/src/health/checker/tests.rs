@@ -251,8 +251,8 @@ fn a_second_accusation_joins_the_check_that_runs() {
     assert!(test.lines_with("connect").is_empty());
     test.pass(250, &[1, 2, 4]);
     let in_force = test.health.verdict(&id(3)).expect("silent");
-    let reporters: Vec<_> = in_force.evidence.accusations.iter().map(|a| a.by).collect();
-    assert_eq!(reporters, [id(2), id(4)]);
+    let accusers: Vec<_> = in_force.evidence.accusations.iter().map(|a| a.by).collect();
+    assert_eq!(accusers, [id(2), id(4)]);
 }
 
 #[test]

@@ -219,7 +219,7 @@ fn a_suspect_is_not_probed_again() {
 }
 
 #[test]
-fn a_reported_member_is_not_probed() {
+fn an_accused_member_is_not_probed() {
     let mut test = idle(5, 2);
     test.hears_accusation(1, 1, &[4], Flags::default());
     test.lines();
@@ -258,7 +258,7 @@ fn told_of_a_refusal() -> Fixture {
 
 fn tells_of_a_refusal(test: &mut Fixture) {
     test.hears(2);
-    test.hears_report(2, 1, request(3, Reason::Refused, None));
+    test.hears_request(2, 1, request(3, Reason::Refused, None));
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn tells_of_a_refusal(test: &mut Fixture) {
 fn a_checker_told_of_a_refusal_asks_everybody() {
     let mut test = told_of_a_refusal();
     assert_eq!(test.lines_with("ask m"), [3, 1, 2, 4, 5].map(|n| format!("100 ask m{n}")));
-    test.hears_report(2, 2, request(4, Reason::Refused, None));
+    test.hears_request(2, 2, request(4, Reason::Refused, None));
     assert_eq!(test.lines_with("ask m"), ["100 ask m4"], "the others were sounded out a moment ago");
 }
 

@@ -91,7 +91,7 @@ impl FinalCheck {
     /// Whether the recheck is due, but the early one has already been refused in its place.
     pub(super) fn is_rechecked_early(&self, facts: &Facts) -> bool {
         let EarlyRecheck::Refused(refused_at) = self.early_recheck else { return false };
-        // The report may be late, or this process may have stood still. A proxy can be back by then.
+        // The accusation may be late, or this process may have stood still. A proxy can be back by then.
         let is_fresh = facts.now.since(refused_at) <= self.round_trip(facts) * FRESH_ROUND_TRIPS;
         let is_due = matches!(self.stage, Stage::Grace { ends } if ends <= facts.now);
         is_fresh && is_due && self.needs_no_grace()

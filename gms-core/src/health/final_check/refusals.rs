@@ -68,7 +68,7 @@ impl FinalCheck {
     /// Whether there is evidence of death beyond refused connections.
     //= docs/protocol.md#fd-21
     pub(in crate::health) fn needs_no_grace(&self) -> bool {
-        let is_proved = self.suspect_reports.iter().any(|a| a.reason == Reason::Disconnected);
+        let is_proved = self.accusations.iter().any(|a| a.reason == Reason::Disconnected);
         // `Disconnected` is the watcher's proof, but a member that dies with its watcher leaves
         // none. Then it is enough that its datagram port is closed as well as its listener.
         is_proved || self.has_lost_watcher && self.is_unreachable
@@ -104,7 +104,7 @@ impl FinalCheck {
 
     fn have_others_seen_it_gone(&self, facts: &Facts) -> bool {
         self.verifiers.is_any_refused()
-            || self.suspect_reports.iter().any(|a| a.saw_it_gone && !facts.is_me(&a.by))
+            || self.accusations.iter().any(|a| a.saw_it_gone && !facts.is_me(&a.by))
     }
 
     pub(super) fn relies_on_one_refusal(&self, facts: &Facts, verdict: Verdict) -> bool {

@@ -11,7 +11,7 @@ use fastrand::Rng;
 
 use crate::evidence::{Finding, VerifierReport};
 use crate::facts::Facts;
-use crate::health::received_reports::SuspectReport;
+use crate::health::received_accusations::ActiveAccusation;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{CheckId, DatagramBody};
@@ -49,7 +49,7 @@ impl Verifiers {
         &mut self,
         facts: &Facts,
         verifier: &MemberId,
-        accusations: &[SuspectReport],
+        accusations: &[ActiveAccusation],
         barred: &BTreeSet<MemberId>,
         rng: &mut Rng,
         out: &mut Outbox,
@@ -116,25 +116,25 @@ fn listeners(
 pub(super) fn choose(
     facts: &Facts,
     suspect: &MemberId,
-    reports: &[SuspectReport],
+    accusations: &[ActiveAccusation],
     is_barred: &dyn Fn(&MemberId) -> bool,
     count: usize,
     rng: &mut Rng,
 ) -> Vec<MemberId> {
     let is_able = |id: &MemberId| id != suspect && !is_barred(id) && facts.is_heard_lately(id);
-    let is_reporter = |id: &MemberId| reports.iter().any(|a| a.by == *id);
+    let is_accuser = |id: &MemberId| accusations.iter().any(|a| a.by == *id);
     let able: Vec<MemberId> = listeners(facts, suspect, count, &is_able)
         .unwrap_or_else(|| facts.others().map(|m| m.id).filter(is_able).collect());
-    let (reporters, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_reporter);
+    let (accusers, mut others): (Vec<_>, Vec<_>) = able.into_iter().partition(is_accuser);
     if others.len() > count {
         // A random start spreads concurrent checks over many verifiers.
         let first = rng.usize(..others.len());
         others.rotate_left(first);
         others.truncate(count);
     }
-    // Use the members that reported the suspect only as a fallback, as in a cluster of three.
+    // Use the accusers only as a fallback, as in a cluster of three.
     let missing = count - others.len();
-    others.extend(reporters.into_iter().take(missing));
+    others.extend(accusers.into_iter().take(missing));
     others
 }
 

@@ -1,14 +1,15 @@
-//! Turns crash signals into suspect reports, so that a crash is found within milliseconds.
+//! Turns crash signals into accusations, so that a crash is found within milliseconds.
 //!
 //! There are two signals: an ICMP error for a datagram, and the end of the *watch connection* that
 //! each member holds to its ring successor. Either starts a *probe*, a request on a new connection.
-//! If that is refused, this member reports the suspect at once. The coordinator then pings all
+//! If that is refused, this member accuses the suspect at once. The coordinator then pings all
 //! members to find others that died at the same time.
 //!
 //! A watch connection that the peer's kernel closes can also be *proof of death*, reported as
-//! `Reason::Disconnected`. It lets the peer's jobs and locks fail over without a wait. The proof
-//! may arrive after the first report. So the watcher keeps the connection to a suspect open, and
-//! reports again when it has the proof. If the proof comes first, it gives the checker a [`head_start`].
+//! `Reason::Disconnected`. It lets the peer's jobs and locks fail over without a wait. The proof may
+//! arrive after the first accusation. So the watcher keeps the connection to a suspect open, and
+//! accuses it again when it has the proof. If the proof comes first, it gives the checker a
+//! [`head_start`].
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -41,7 +42,7 @@ impl Health {
         out: &mut Outbox,
     ) -> Option<MemberId> {
         let member = self.crash_signals.handle_watch_ended(facts, watch, report)?;
-        // Go on even if others have reported the member: only its watcher can have proof.
+        // Go on even if others have accused the member: only its watcher can have proof.
         if self.may_suspect(facts, &member) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
             let has_begun = self.may_prove(facts, &member) && self.give_hint(facts, member, out);
@@ -80,9 +81,9 @@ impl Health {
     ) -> bool {
         planted!(HintIsRefusal => {
             let (reason, silent_for) = (Reason::Disconnected, Duration::ZERO);
-            let report = crate::message::SuspectRequest { member, reason, silent_for, replaced_by: None };
+            let request = crate::message::SuspectRequest { member, reason, silent_for, replaced_by: None };
             let (flags, id) = (crate::message::Flags::default(), crate::message::AccusationId(self.rng.u64(..)));
-            self.handle_suspect_members(facts, watcher, flags, id, &[report], out);
+            self.handle_suspect_members(facts, watcher, flags, id, &[request], out);
         });
         let may_check = is_fast(facts) && facts.view.is_voter(&facts.me.id);
         let is_new = member != watcher && !self.peers.of(&member).is_in_question();
@@ -104,21 +105,21 @@ impl Health {
         self.crash_signals.proof(member).err().unwrap_or(NoProof::Unreported)
     }
 
-    /// Probes the members of whose death `suspect` gave a hint, since its report may never come.
+    /// Probes the members of whose death `suspect` gave a hint, since its accusation may never come.
     pub(super) fn probe_hinted(&mut self, facts: &Facts, suspect: &MemberId, out: &mut Outbox) {
         for member in head_start::hinted_by(&self.peers, suspect) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
         }
     }
 
-    /// Whether this member has proof against `member`, has not reported it yet, and may do so.
+    /// Whether this member has proof against `member`, has not accused it yet, and may do so.
     //= docs/protocol.md#fd-34
     fn may_prove(&self, facts: &Facts, member: &MemberId) -> bool {
-        let may_report_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
-        self.crash_signals.proof(member).is_ok() && (self.may_suspect(facts, member) || may_report_again)
+        let may_accuse_again = self.awaits_proof(member) && !facts.isolated && !facts.sick;
+        self.crash_signals.proof(member).is_ok() && (self.may_suspect(facts, member) || may_accuse_again)
     }
 
-    /// Whether this member has reported `member` without proof of death.
+    /// Whether this member has accused `member` without proof of death.
     fn awaits_proof(&self, member: &MemberId) -> bool {
         let reason = self.peers.of(member).suspicion.map(|suspicion| suspicion.reason);
         matches!(reason, Some(Reason::Refused | Reason::Replaced | Reason::Silent))
@@ -135,7 +136,7 @@ impl Health {
             return self.conclude(facts, ended, facts.me.id, out);
         }
         head_start::handle_unreachable(facts, &mut self.peers, &member);
-        // A head start's own request draws such an error. A probe would race with the watcher's report.
+        // A head start's own request draws such an error. A probe would race with the watcher's accusation.
         if self.peers.of(&member).head_start.is_none() && self.should_probe(facts, member) {
             self.crash_signals.probe(facts, &mut self.peers, member, out);
         }
@@ -238,11 +239,11 @@ impl Health {
         }
     }
 
-    /// Whether to probe `member`. A running check or a recent report makes that unnecessary.
+    /// Whether to probe `member`. A running check or a recent accusation makes that unnecessary.
     fn should_probe(&self, facts: &Facts, member: MemberId) -> bool {
         let peer = self.peers.of(&member);
         let is_checked = peer.final_check.is_some() || self.verifications.is_running(&member);
-        let is_reported = peer.suspect_reports.is_any_recent(facts.now, facts.timing().heartbeat_interval);
+        let is_reported = peer.accusations.is_any_recent(facts.now, facts.timing().heartbeat_interval);
         // Only the watcher can bring proof, so it goes on whatever the others do.
         self.may_prove(facts, &member) || self.may_suspect(facts, &member) && !is_checked && !is_reported
     }

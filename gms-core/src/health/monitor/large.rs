@@ -22,31 +22,35 @@ use crate::view::{reach, ring_order};
 use super::Health;
 use super::fast_path::is_fast;
 
-/// How long a removal waits for further suspect reports, in addition to four round trips.
-const REPORTS_MAX: Duration = Duration::from_millis(2);
+/// How long a removal waits for further accusations, in addition to four round trips.
+const ACCUSATION_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The wait after several deaths, per member. A second view change costs more in a larger view.
-const REPORTS_PER_MEMBER: Duration = Duration::from_micros(100);
+const ACCUSATION_WAIT_PER_MEMBER: Duration = Duration::from_micros(100);
 
 impl Health {
     /// Returns until when a removal waits for further deaths. Pings get no responses in a large
     /// view.
     //= docs/protocol.md#fd-33
-    pub(super) fn reports_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
+    pub(super) fn accusations_expected_until(&self, facts: &Facts) -> Option<Timestamp> {
         let died_at = self.last_death_at?;
         let is_one_of_many =
             self.pinged_all_at.is_some_and(|at| died_at < at + facts.timing().heartbeat_interval);
-        let wait = if is_one_of_many { REPORTS_PER_MEMBER * facts.view.len() as u32 } else { REPORTS_MAX };
+        let wait = if is_one_of_many {
+            ACCUSATION_WAIT_PER_MEMBER * facts.view.len() as u32
+        } else {
+            ACCUSATION_WAIT_MAX
+        };
         let rtts = facts.view.voters().filter_map(|seed| facts.contacts.get(&seed.id)?.link().rtt());
         // A long series of deaths must not delay the failover after the first one.
         let limit = self.first_death_at? + facts.timing().check_timeout / 2;
         Some(limit.min(died_at + rtts.max().unwrap_or_default() * 4 + wait))
     }
 
-    /// Counts the members whose port has refused this member or a reporter.
+    /// Counts the members whose port has refused this member or an accuser.
     pub(crate) fn crashes(&self) -> usize {
         let refusing = self.peers.iter().filter(|(_, peer)| {
             peer.suspicion.is_some_and(|it| it.reason.is_refusal())
-                || peer.suspect_reports.in_force().any(|it| it.saw_it_gone)
+                || peer.accusations.in_force().any(|it| it.saw_it_gone)
         });
         refusing.count()
     }
@@ -116,12 +120,12 @@ impl Health {
 //= docs/protocol.md#fd-20
 pub(super) fn announce_passed(facts: &Facts, member: MemberId, evidence: &Evidence, out: &mut Outbox) {
     // An overloaded cluster checks many members, and broadcasts would add to the load. So a large
-    // view notifies only the reporters and the recipients of the member's heartbeats.
+    // view notifies only the accusers and the recipients of the member's heartbeats.
     let index = if reach::is_large(&facts.view) { facts.view.place(&member) } else { None };
     let listeners = index.and_then(|index| reach::recipients(&facts.view, index));
     for (index, other) in facts.view.records().enumerate().filter(|(_, other)| !facts.is_me(&other.id)) {
         let listens = listeners.as_ref().is_none_or(|indices| indices.contains(&index));
-        if listens || evidence.accusations.iter().any(|report| report.by == other.id) {
+        if listens || evidence.accusations.iter().any(|accusation| accusation.by == other.id) {
             out.datagram(other.id, DatagramBody::FinalCheckPassed { member });
         }
     }
@@ -168,7 +172,7 @@ mod tests {
     fn a_first_death_waits_for_other_reports() {
         let mut test = after_a_death();
         test.probe_brings(ProbeOutcome::Elsewhere);
-        assert_eq!(test.health.proof_expected_until(&test), Some(test.now + super::REPORTS_MAX));
+        assert_eq!(test.health.proof_expected_until(&test), Some(test.now + super::ACCUSATION_WAIT_MAX));
     }
 
     //= docs/protocol.md#fd-20

@@ -3,7 +3,7 @@
 //! A final check is the last test of a suspect before its removal. The coordinator normally runs
 //! it, but may be dead itself. So the voters form a succession (`View::voters`): the coordinator,
 //! then the others by age. The first one that seems healthy is the *acting checker*. In a *sweep*,
-//! it starts checks of the members that are reported as suspects or have been silent too long.
+//! it starts checks of the members that are accused or have been silent too long.
 //!
 //! The hard case is a checker that is *isolated*, without acks from a majority. All members may
 //! seem silent to it, so it checks only a few: see [`Health::candidates`].
@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use crate::evidence::Reason;
 use crate::facts::Facts;
+use crate::health::accusation;
 use crate::health::checker;
 use crate::health::ring;
-use crate::health::suspect_report;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{Answers, DatagramBody, RequestId};
@@ -44,11 +44,11 @@ impl Health {
     pub(super) fn sweep(&mut self, facts: &Facts, out: &mut Outbox) {
         let is_acting = self.is_acting_checker(facts);
         // A hundred deaths cause hundreds of sweeps, and full ones would take a second in all. So
-        // in a large view, most sweeps cover only reported members.
+        // in a large view, most sweeps cover only accused members.
         //= docs/protocol.md#lv-12
         let is_partial = facts.now < self.next_full_sweep;
         if is_acting {
-            let found = if is_partial { self.reported(facts) } else { self.candidates(facts) };
+            let found = if is_partial { self.accused(facts) } else { self.candidates(facts) };
             self.has_checked_since_full_sweep |= !found.is_empty();
             self.start_final_checks(facts, &found, true, out);
         }
@@ -123,16 +123,16 @@ impl Health {
         }
     }
 
-    /// Refutes a suspect report about us, with heartbeats to the reporter and the coordinator.
+    /// Refutes an accusation about us, with heartbeats to the accuser and the coordinator.
     //= docs/protocol.md#fd-14
-    pub(super) fn defend(&self, facts: &Facts, reporter: MemberId, out: &mut Outbox) {
+    pub(super) fn defend(&self, facts: &Facts, accuser: MemberId, out: &mut Outbox) {
         if facts.sick {
             return;
         }
         let heartbeat = || DatagramBody::Heartbeat { answers: Answers::Nothing };
-        out.datagram(reporter, heartbeat());
+        out.datagram(accuser, heartbeat());
         let first = self.acting_coordinator(facts);
-        if !facts.is_me(&first) && first != reporter {
+        if !facts.is_me(&first) && first != accuser {
             out.datagram(first, heartbeat());
         }
     }
@@ -140,17 +140,18 @@ impl Health {
     fn is_unfit_to_check(&self, facts: &Facts, id: &MemberId) -> bool {
         let Some(record) = facts.contacts.get(id) else { return true };
         self.is_suspect(id)
-            || self.is_credibly_reported(facts, id)
+            || self.is_credibly_accused(facts, id)
             || record.flags().leaving
             || record.flags().isolated
             || record.silence(facts.now) >= facts.timing().member_timeout
     }
 
-    /// Whether a suspect report about `id` is credible, or our own observation supports it.
+    /// Whether an accusation about `id` is credible, or our own observation supports it.
     //= docs/protocol.md#fd-16
-    fn is_credibly_reported(&self, facts: &Facts, id: &MemberId) -> bool {
-        let reports = &self.peers.of(id).suspect_reports;
-        reports.credible_since().is_some() || reports.is_any_in_force() && self.is_silent_for_short(facts, id)
+    fn is_credibly_accused(&self, facts: &Facts, id: &MemberId) -> bool {
+        let accusations = &self.peers.of(id).accusations;
+        accusations.credible_since().is_some()
+            || accusations.is_any_in_force() && self.is_silent_for_short(facts, id)
     }
 
     fn is_silent_for_short(&self, facts: &Facts, id: &MemberId) -> bool {
@@ -166,10 +167,9 @@ impl Health {
         peer.final_check.is_none() && peer.verdict.is_none()
     }
 
-    /// Returns the members to check. The checker gets all heartbeats, so it needs no suspect
-    /// report.
+    /// Returns the members to check. The checker gets all heartbeats, so it needs no accusation.
     ///
-    /// An isolated checker checks only reported members, since it lacks the majority to remove any.
+    /// An isolated checker checks only accused members, since it lacks the majority to remove any.
     ///
     /// There is one exception. A voter that votes to remove a member stops acking it until the next
     /// view. If the coordinator dies before that view, the survivors may all stay isolated although
@@ -181,7 +181,7 @@ impl Health {
         let mut found = Vec::new();
         let mut quiet = Vec::new();
         for id in facts.others().map(|m| m.id).filter(|id| self.is_open(id)) {
-            if let Some(reason) = self.reported_reason(facts, &id) {
+            if let Some(reason) = self.accused_for(facts, &id) {
                 found.push((id, reason));
             } else if facts.is_reconnecting(&id) {
                 // It is probably recovering from the same loss of quorum as we just did.
@@ -205,18 +205,18 @@ impl Health {
     }
 
     /// Returns the [candidates](Self::candidates) that some member suspects.
-    fn reported(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
+    fn accused(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let open = self.peers.iter().map(|(id, _)| *id).filter(|id| self.is_open(id) && facts.is_other(id));
-        open.filter_map(|id| Some((id, self.reported_reason(facts, &id)?))).collect()
+        open.filter_map(|id| Some((id, self.accused_for(facts, &id)?))).collect()
     }
 
-    fn reported_reason(&self, facts: &Facts, id: &MemberId) -> Option<Reason> {
+    fn accused_for(&self, facts: &Facts, id: &MemberId) -> Option<Reason> {
         let peer = self.peers.of(id);
-        let is_reported = peer.suspicion.is_some() || self.is_credibly_reported(facts, id);
+        let is_reported = peer.suspicion.is_some() || self.is_credibly_accused(facts, id);
         if !is_reported || facts.now < peer.next_check_at {
             return None;
         }
-        suspect_report::reports_about(facts, &self.peers, id).first().map(|a| a.reason)
+        accusation::accusations_against(facts, &self.peers, id).first().map(|a| a.reason)
     }
 
     /// Whether the silence of `id` alone justifies a final check.
@@ -239,7 +239,7 @@ impl Health {
         let short = facts.timing().short_silence();
         let mut peers = self.peers.iter();
         let is_reported = peers.any(|(id, peer)| {
-            self.is_open(id) && (peer.suspicion.is_some() || self.is_credibly_reported(facts, id))
+            self.is_open(id) && (peer.suspicion.is_some() || self.is_credibly_accused(facts, id))
         });
         let mut next = if is_reported { soon } else { Timestamp::FAR_FUTURE };
         for (_, record) in facts.contacts.expected() {

@@ -60,7 +60,7 @@ fn refused_to_two_and_once_more_is_gone() {
 //= docs/protocol.md#fd-21
 fn a_listener_that_is_back_keeps_its_member() {
     let mut test = Fixture::new(5, 0).after(300, &[1, 2, 3, 4]);
-    test.hears_report(2, 4, request(3, Reason::Refused, None));
+    test.hears_request(2, 4, request(3, Reason::Refused, None));
     test.probe_brings(ProbeOutcome::Refused);
     test.finds_nobody_at(3);
     test.lines();
@@ -205,7 +205,7 @@ fn a_verifier_that_met_a_successor_was_refused() {
 #[test]
 fn an_accuser_that_met_a_successor_was_refused() {
     let mut test = Fixture::new(3, 0).after(200, &[1, 2]);
-    test.hears_report(1, 4, request(2, Reason::Replaced, Some(30)));
+    test.hears_request(1, 4, request(2, Reason::Replaced, Some(30)));
     test.probe_brings(ProbeOutcome::Refused);
     refuses_again(&mut test, 2, 10, &[1]);
     assert_eq!(test.verdict(2), Some(Verdict::Gone));
@@ -237,7 +237,7 @@ fn a_timeout_takes_no_refusal_back() {
 
 /// m1 accuses `n`.
 fn accuses(test: &mut Fixture, n: u8, reason: Reason) {
-    test.hears_report(1, n.into(), request(n, reason, None));
+    test.hears_request(1, n.into(), request(n, reason, None));
 }
 
 /// Whether the last look begins without any time passing.

@@ -1,4 +1,4 @@
-//! A check that begins with the watcher's hint, before its report.
+//! A check that begins with the watcher's hint, before its accusation.
 
 use crate::health::testing::{Fixture, request};
 use crate::io::ProbeId;
@@ -35,7 +35,7 @@ fn an_early_recheck_counts_for_two_round_trips() {
             });
         }
         test.pass(age, &ALIVE);
-        test.hears_report(2, 1, request(3, Reason::Disconnected, None));
+        test.hears_request(2, 1, request(3, Reason::Disconnected, None));
         test.lines();
         test.settle();
         assert_eq!(test.lines(), [line], "after {age} ms");

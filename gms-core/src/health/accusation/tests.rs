@@ -2,7 +2,7 @@ use crate::health::testing::{Fixture, request};
 use crate::testing::*;
 
 /// The entries of each accusation that was sent as a frame.
-fn reports(test: &Fixture) -> impl Iterator<Item = &Vec<SuspectRequest>> {
+fn accusations(test: &Fixture) -> impl Iterator<Item = &Vec<SuspectRequest>> {
     let frames = test.actions.iter().filter_map(pick!(Action::Frame { body, .. } => body));
     frames.filter_map(pick!(FrameBody::SuspectMembers { requests, .. } => requests))
 }
@@ -61,7 +61,7 @@ fn a_datagram_carries_sixteen_accused() {
     let test = Fixture::new(40, 4).after(1250, &heard);
     let datagram =
         test.newest_to(Some(0), pick!(DatagramBody::SuspectMembers { requests, .. } => requests.len()));
-    assert_eq!((datagram, reports(&test).last().unwrap().len()), (16, 21));
+    assert_eq!((datagram, accusations(&test).last().unwrap().len()), (16, 21));
     let told_itself = |action: &&Action| {
         matches!(action, Action::Datagram { to, body: DatagramBody::SuspectMembers { requests, .. } }
             if requests.len() == 1 && requests[0].member == *to)
@@ -71,7 +71,7 @@ fn a_datagram_carries_sixteen_accused() {
 
 #[test]
 //= docs/protocol.md#fd-13
-fn a_checker_reports_to_isolated_predecessors() {
+fn a_checker_sends_accusations_to_isolated_predecessors() {
     for (me, wanted) in [(0, &[][..]), (1, &["0 frame m3 to m0"])] {
         let mut test = Fixture::new(5, me);
         for voter in [1 - me, 2] {
@@ -83,7 +83,7 @@ fn a_checker_reports_to_isolated_predecessors() {
 }
 
 #[test]
-fn reports_skip_suspected_recipients() {
+fn accusations_skip_suspected_recipients() {
     let mut test = Fixture::new(12, 10);
     let heard: Vec<u8> = (1..10).collect();
     test.pass(1300, &heard);
@@ -154,7 +154,7 @@ fn other_members_note_the_accusation() {
 
 #[test]
 //= docs/protocol.md#fd-17
-fn the_successor_checks_a_reported_coordinator() {
+fn the_successor_checks_an_accused_coordinator() {
     let mut test = Fixture::new(5, 1);
     test.pass_up_to(1000, &[2, 3, 4]);
     test.hears_accusation(4, 9, &[0], Flags::default());
@@ -236,7 +236,7 @@ fn ten_accusers_make_one_final_check() {
 }
 
 #[test]
-fn reports_about_non_members_start_nothing() {
+fn accusations_of_non_members_start_nothing() {
     let mut test = Fixture::new(5, 0).after(1200, &[1, 2, 3]);
     test.lines();
     let requests = [request(9, Reason::Silent, None), request(2, Reason::Silent, None)];
@@ -326,7 +326,7 @@ fn a_replaced_member_is_accused_once() {
         test.hears(4);
     }
     assert_eq!(test.lines_with("suspected").len(), 1);
-    assert_eq!(reports(&test).find_map(|requests| requests[0].replaced_by), Some(id(40)));
+    assert_eq!(accusations(&test).find_map(|requests| requests[0].replaced_by), Some(id(40)));
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! The suspect report: notifies the voters that this member suspects another.
+//! The accusation, which notifies the voters that this member suspects another.
 //!
-//! One member's suspicion removes no member. Its report (`SuspectMembers`, also called an
-//! accusation) asks the coordinator to run a final check. The suspect gets a copy, so that it can
-//! respond with a heartbeat. Reports are repeated every check timeout until the suspicion ends.
+//! One member's suspicion removes no member. Its accusation, the message `SuspectMembers`, asks the
+//! coordinator to run a final check. The suspect gets a copy, so that it can respond with a
+//! heartbeat. Accusations are repeated every check timeout until the suspicion ends.
 //!
-//! The coordinator may be dead too, so the report goes to every voter that could succeed it.
+//! The coordinator may be dead too, so the accusation goes to every voter that could succeed it.
 //! Datagrams may be blocked, so it also goes on a stream unless the last one was acked.
 
 use std::time::Duration;
@@ -14,28 +14,28 @@ use fastrand::Rng;
 use crate::evidence::Reason;
 use crate::facts::Facts;
 use crate::health::peers::{Peers, Suspicion};
-use crate::health::received_reports::SuspectReport;
+use crate::health::received_accusations::ActiveAccusation;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
 use crate::message::{AccusationId, DatagramBody, FrameBody, SUSPECT_REQUESTS_PER_DATAGRAM, SuspectRequest};
 use crate::time::Timestamp;
 
-/// Largest view in which all members get the reports.
+/// Largest view in which all members get the accusations.
 const EVERYONE_VIEW_MAX: usize = 9;
 
-/// The resend state of one report (or *round*). Members that became suspects together share a report.
+/// The resend state of one accusation. Members that became suspects together share an accusation.
 #[derive(Debug)]
-struct OutgoingReport {
+struct OutgoingAccusation {
     id: AccusationId,
     repeat_at: Timestamp,
-    /// Whether a checker has acked the report since it was last sent.
+    /// Whether a checker has acked the accusation since it was last sent.
     has_response: bool,
 }
 
-/// Returns our own suspicion of `id` in the form of a report.
-pub(super) fn own_report(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<SuspectReport> {
+/// Returns our own suspicion of `id` in the form of an accusation.
+pub(super) fn own_accusation(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<ActiveAccusation> {
     let suspicion = peers.of(id).suspicion?;
-    Some(SuspectReport {
+    Some(ActiveAccusation {
         by: facts.me.id,
         reason: suspicion.reason,
         silent_for: silence(facts, id, suspicion.since),
@@ -44,20 +44,20 @@ pub(super) fn own_report(facts: &Facts, peers: &Peers, id: &MemberId) -> Option<
     })
 }
 
-/// Returns all reports in force about `id`, our own first.
-pub(super) fn reports_about(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<SuspectReport> {
-    let own = own_report(facts, peers, id);
-    own.into_iter().chain(peers.of(id).suspect_reports.in_force().cloned()).collect()
+/// Returns all accusations in force about `id`, our own first.
+pub(super) fn accusations_against(facts: &Facts, peers: &Peers, id: &MemberId) -> Vec<ActiveAccusation> {
+    let own = own_accusation(facts, peers, id);
+    own.into_iter().chain(peers.of(id).accusations.in_force().cloned()).collect()
 }
 
-/// The reports that this member keeps sending.
+/// The accusations that this member keeps sending.
 #[derive(Debug, Default)]
 pub(super) struct Suspicions {
-    rounds: Vec<OutgoingReport>,
+    accusations: Vec<OutgoingAccusation>,
 }
 
 impl Suspicions {
-    /// Suspects `members`, replacing any earlier reason. The report is due at once.
+    /// Suspects `members`, replacing any earlier reason. The accusation is due at once.
     pub(super) fn raise(
         &mut self,
         facts: &Facts,
@@ -67,65 +67,72 @@ impl Suspicions {
         (reason, replaced_by): (Reason, Option<MemberId>),
     ) {
         debug_assert!(members.iter().all(|id| facts.view.contains(id) && !facts.is_me(id)));
-        let round = AccusationId(rng.u64(..));
+        let accusation = AccusationId(rng.u64(..));
         for id in members {
-            peers.of_mut(*id).suspicion = Some(Suspicion { since: facts.now, reason, replaced_by, round });
+            peers.of_mut(*id).suspicion =
+                Some(Suspicion { since: facts.now, reason, replaced_by, accusation });
         }
-        self.rounds.push(OutgoingReport { id: round, repeat_at: facts.now, has_response: false });
-        self.drop_empty_rounds(peers);
+        self.accusations.push(OutgoingAccusation {
+            id: accusation,
+            repeat_at: facts.now,
+            has_response: false,
+        });
+        self.drop_empty_accusations(peers);
     }
 
-    /// Records a checker's ack of a report.
+    /// Records a checker's ack of an accusation.
     //= docs/protocol.md#fd-15
-    pub(super) fn handle_response(&mut self, report: AccusationId) {
-        if let Some(round) = self.rounds.iter_mut().find(|r| r.id == report) {
-            round.has_response = true;
+    pub(super) fn handle_response(&mut self, id: AccusationId) {
+        if let Some(accusation) = self.accusations.iter_mut().find(|it| it.id == id) {
+            accusation.has_response = true;
         }
     }
 
-    /// Returns when the next report is due.
+    /// Returns when the next accusation is due.
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.rounds.iter().map(|r| r.repeat_at).min()
+        self.accusations.iter().map(|it| it.repeat_at).min()
     }
 
-    /// Sends the reports that are due.
+    /// Sends the accusations that are due.
     ///
     /// If this member runs the final checks itself (`is_acting`), only the suspects get them, and
     /// the voters that it has passed over as isolated.
     //= docs/protocol.md#fd-13
     pub(super) fn handle_timeout(&mut self, facts: &Facts, peers: &Peers, is_acting: bool, out: &mut Outbox) {
-        for round in self.rounds.iter_mut().filter(|r| facts.now >= r.repeat_at) {
-            round.repeat_at = facts.now + facts.timing().check_timeout;
+        for accusation in self.accusations.iter_mut().filter(|it| facts.now >= it.repeat_at) {
+            accusation.repeat_at = facts.now + facts.timing().check_timeout;
             // A member that has no quorum or is sick may be the faulty one itself.
             if facts.isolated || facts.sick {
                 continue;
             }
-            let requests = requests(facts, peers, round.id);
+            let requests = requests(facts, peers, accusation.id);
             for request in &requests {
-                send(request.member, round.id, std::slice::from_ref(request), out);
+                send(request.member, accusation.id, std::slice::from_ref(request), out);
             }
-            round.send(facts, peers, &requests, is_acting, out);
+            accusation.send(facts, peers, &requests, is_acting, out);
         }
     }
 
     /// Delays the repeats by a pause of this process.
     pub(super) fn handle_pause(&mut self, pause: Duration) {
-        for round in &mut self.rounds {
-            round.repeat_at = round.repeat_at + pause;
+        for accusation in &mut self.accusations {
+            accusation.repeat_at = accusation.repeat_at + pause;
         }
     }
 
-    /// Drops the reports that have no suspect left.
-    pub(super) fn drop_empty_rounds(&mut self, peers: &Peers) {
-        let is_open = |round: &OutgoingReport| {
-            peers.iter().any(|(_, peer)| peer.suspicion.is_some_and(|suspicion| suspicion.round == round.id))
+    /// Drops the accusations that have no suspect left.
+    pub(super) fn drop_empty_accusations(&mut self, peers: &Peers) {
+        let is_open = |accusation: &OutgoingAccusation| {
+            peers.iter().any(|(_, peer)| {
+                peer.suspicion.is_some_and(|suspicion| suspicion.accusation == accusation.id)
+            })
         };
-        self.rounds.retain(is_open);
+        self.accusations.retain(is_open);
     }
 }
 
-impl OutgoingReport {
-    /// Sends the report to the voters. In a small view all members get it, so that
+impl OutgoingAccusation {
+    /// Sends the accusation to the voters. In a small view all members get it, so that
     /// each can tell its application why the suspect is being checked.
     fn send(
         &mut self,
@@ -167,16 +174,17 @@ fn silence(facts: &Facts, id: &MemberId, at: Timestamp) -> Duration {
     facts.contacts.get(id).map_or_default(|r| if r.is_expected() { r.silence(at) } else { check })
 }
 
-fn requests(facts: &Facts, peers: &Peers, round: AccusationId) -> Vec<SuspectRequest> {
-    let of_round =
-        peers.iter().filter_map(|(id, peer)| Some((id, peer.suspicion.filter(|s| s.round == round)?)));
+fn requests(facts: &Facts, peers: &Peers, accusation: AccusationId) -> Vec<SuspectRequest> {
+    let accused = peers
+        .iter()
+        .filter_map(|(id, peer)| Some((id, peer.suspicion.filter(|s| s.accusation == accusation)?)));
     let request = |(id, suspicion): (&MemberId, Suspicion)| SuspectRequest {
         member: *id,
         reason: suspicion.reason,
         silent_for: silence(facts, id, facts.now),
         replaced_by: suspicion.replaced_by,
     };
-    of_round.map(request).collect()
+    accused.map(request).collect()
 }
 
 fn send(to: MemberId, accusation: AccusationId, requests: &[SuspectRequest], out: &mut Outbox) {
