@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gms_core::transport::TransportError;
 use gms_net::accounts::Keyless;
-use gms_net::answers::Answers;
+use gms_net::rate_limiter::RateLimiter;
 use gms_net::watch::Sharing;
 use quinn::Endpoint;
 use tokio::runtime::Runtime;
@@ -61,7 +61,7 @@ pub(crate) fn start(startup: Startup) -> io::Result<Arc<Shared>> {
     let (runtime, mut unstarted) = (runtime.handle().clone(), Unstarted(Some(runtime)));
     let entered = runtime.enter();
     let Startup { socket, listener, mapped, own, keys, tls, keyless, limits, sharing } = startup;
-    let socket = Arc::new(SharedSocket::new(socket, Answers::new(limits.answers_per_second))?);
+    let socket = Arc::new(SharedSocket::new(socket, RateLimiter::new(limits.answers_per_second))?);
     let io = socket.io();
     let server = Some(tls.server.clone());
     let abstract_socket: Arc<dyn quinn::AsyncUdpSocket> = Arc::<SharedSocket>::clone(&socket);

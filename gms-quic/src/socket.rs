@@ -14,8 +14,8 @@ use std::task::{Context, Poll, ready};
 
 use gms_core::clock;
 use gms_core::member::canonical;
-use gms_net::answers::Answers;
 use gms_net::fault::Fault;
+use gms_net::rate_limiter::RateLimiter;
 use gms_net::ration::Rations;
 use gms_net::socket::send_past_errors;
 use gms_net::source::{Source, serves};
@@ -65,7 +65,7 @@ impl UdpPoller for Writable {
 pub(crate) struct SharedSocket {
     io: Arc<UdpSocket>,
     /// The rate limiter for responses to peers that use the plain UDP transport.
-    answers: Mutex<Answers>,
+    answers: Mutex<RateLimiter>,
     pub(crate) rations: Arc<Rations>,
     pub(crate) members: Arc<Members>,
     state: UdpSocketState,
@@ -74,7 +74,7 @@ pub(crate) struct SharedSocket {
 
 impl SharedSocket {
     /// Takes over a bound socket that does not block. Must be called within the runtime.
-    pub(crate) fn new(socket: std::net::UdpSocket, answers: Answers) -> io::Result<Self> {
+    pub(crate) fn new(socket: std::net::UdpSocket, answers: RateLimiter) -> io::Result<Self> {
         let state = UdpSocketState::new((&socket).into())?;
         let source = Arc::new(Source::new(socket.local_addr()?.ip()));
         Ok(Self {
@@ -367,7 +367,7 @@ mod tests {
         let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let (destination, ecn) = (socket.local_addr().unwrap(), Some(quinn::udp::EcnCodepoint::Ect0));
         socket.set_nonblocking(true).unwrap();
-        let socket = SharedSocket::new(socket, Answers::new(1)).unwrap();
+        let socket = SharedSocket::new(socket, RateLimiter::new(1)).unwrap();
         socket
             .send(&Transmit { destination, ecn, contents: b"beat", segment_size: None, src_ip: None })
             .unwrap();

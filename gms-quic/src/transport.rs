@@ -20,7 +20,7 @@ use gms_core::transport::{
 use gms_core::view::View;
 use gms_core::{Network, clock};
 use gms_net::accounts::{Accounts, Keyless};
-use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, listen, patiently};
+use gms_net::socket::{RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, bind_udp, bind_with_retries, listen};
 use gms_net::watch::Sharing;
 use socket2::Socket;
 use tokio::sync::oneshot;
@@ -208,7 +208,7 @@ impl QuicBuilder {
         let contents = reload::contents(&self.identity);
         let (tls, keys) = tls::prepare(&self.identity, &self.cluster, idle, None)?;
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
-        let (socket, listener, bound) = match patiently(|| self.bind_both(addr), is_in_use).await {
+        let (socket, listener, bound) = match bind_with_retries(|| self.bind_both(addr), is_in_use).await {
             Ok((socket, listener, bound)) => (socket, Some(listener), bound),
             Err(_) => {
                 let (socket, bound) = self.bind_udp(addr)?;

@@ -12,8 +12,8 @@ use bytes::{Bytes, BytesMut};
 use gms_core::member::canonical;
 use gms_core::transport::{DATAGRAM_BYTES_MAX, DropReason, Incoming, Misfit, Outgoing};
 use gms_core::{Timestamp, clock};
-use gms_net::answers::Answers;
 use gms_net::batch::{self, BATCH};
+use gms_net::rate_limiter::RateLimiter;
 use gms_net::strangers;
 use mio::net::UdpSocket;
 
@@ -41,7 +41,7 @@ impl DatagramReader {
     pub(crate) fn new(socket: &UdpSocket, limits: &Limits) -> Self {
         Self {
             batch: batch::Reader::new(socket, BUFFER_BYTES),
-            opener: Opener { chunk: BytesMut::new(), answers: Answers::new(limits.answers_per_second) },
+            opener: Opener { chunk: BytesMut::new(), answers: RateLimiter::new(limits.answers_per_second) },
             errors: crate::error_queue::ErrorReader::new(
                 socket,
                 socket.local_addr().is_ok_and(|addr| addr.is_ipv6()),
@@ -112,7 +112,7 @@ struct Opener {
     /// The unused rest of the current chunk.
     chunk: BytesMut,
     /// The rate limiter for responses to QUIC peers.
-    answers: Answers,
+    answers: RateLimiter,
 }
 
 impl Opener {

@@ -19,7 +19,7 @@ use gms_core::transport::{
 use gms_core::view::View;
 use gms_core::{Network, clock};
 use gms_net::accounts::{Accounts, Keyless};
-use gms_net::socket::patiently;
+use gms_net::socket::bind_with_retries;
 use gms_net::watch::Sharing;
 use tokio::sync::oneshot;
 
@@ -174,7 +174,7 @@ impl UdpBuilder {
     pub async fn bind_addr(self, addr: SocketAddr) -> Result<UdpTransport, BindError> {
         let bind = || socket::bind(addr, self.receive_buffer, self.send_buffer);
         let is_in_use = |error: &BindError| matches!(error, BindError::InUse { .. });
-        let sockets = patiently(bind, is_in_use).await?;
+        let sockets = bind_with_retries(bind, is_in_use).await?;
         let needs_guard = !self.keys.has_key() && !self.insecure;
         let keyless = needs_guard.then(|| Keyless::new(sockets.addr, self.accounts)).transpose();
         let keyless = keyless.map_err(|why| BindError::unprotected(addr, why))?;

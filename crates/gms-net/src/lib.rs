@@ -5,7 +5,7 @@
 //! splits streams into messages, [`inbox`] queues them for the protocol, and [`ended`] signals
 //! shutdown. `ration` keeps packets for absent hosts from filling the send buffer.
 //!
-//! Against floods, [`admission`] limits connections and [`answers`] limits responses. [`counters`]
+//! Against floods, [`admission`] limits connections and [`rate_limiter`] limits responses. [`counters`]
 //! and [`drops`] keep statistics. [`strangers`] recognizes a peer that uses the other transport.
 //!
 //! [`accounts`] tells which user of this host is at the other end of a socket. The HTTP API and its client use
@@ -16,7 +16,7 @@
 
 pub mod accounts;
 pub mod admission;
-pub mod answers;
+pub mod rate_limiter;
 // Many datagrams in one system call. Public only so that gms-udp and gms-bench can share it.
 #[doc(hidden)]
 pub mod batch;

@@ -147,7 +147,7 @@ const BIND_AGAIN_AFTER: Duration = Duration::from_millis(25);
 /// # Errors
 ///
 /// Those of `bind`.
-pub async fn patiently<T, E>(
+pub async fn bind_with_retries<T, E>(
     bind: impl Fn() -> Result<T, E>,
     is_in_use: impl Fn(&E) -> bool,
 ) -> Result<T, E> {

@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::DATAGRAM_BYTES_MAX;
-use gms_net::answers::Answers;
+use gms_net::rate_limiter::RateLimiter;
 use gms_net::strangers::is_plain_datagram;
 use ring::aead::{Aad, LessSafeKey};
 
@@ -82,7 +82,7 @@ struct Peer {
     /// The key, if any, of the last message from this address.
     heard: Option<Protection>,
     /// The rate limiter for challenges to this address, created on first use.
-    challenges: Option<Answers>,
+    challenges: Option<RateLimiter>,
 }
 
 /// The decryption key and replay window of an authenticated sender.
@@ -137,7 +137,7 @@ pub(crate) struct DatagramCrypto {
     evicted: Table<[u8; 10], u32>,
     challenges_per_second: u32,
     /// The rate limiter that all unknown addresses share.
-    challenges_to_unknown: Answers,
+    challenges_to_unknown: RateLimiter,
 }
 
 impl DatagramCrypto {
@@ -152,7 +152,7 @@ impl DatagramCrypto {
             senders: Table::default(),
             evicted: Table::default(),
             challenges_per_second,
-            challenges_to_unknown: Answers::new(challenges_per_second),
+            challenges_to_unknown: RateLimiter::new(challenges_per_second),
         }
     }
 
@@ -357,7 +357,7 @@ impl DatagramCrypto {
         let Some(key) = self.keys.find(fingerprint) else { return Opened::Dropped(DropCause::Forged) };
         // Each known address has its own limiter, so that a flood from one delays no other.
         let left = match self.peers.get_mut(&from) {
-            Some(peer) => peer.challenges.get_or_insert_with(|| Answers::new(self.challenges_per_second)),
+            Some(peer) => peer.challenges.get_or_insert_with(|| RateLimiter::new(self.challenges_per_second)),
             None => &mut self.challenges_to_unknown,
         };
         if !left.take(now) {

@@ -9,13 +9,13 @@ use gms_core::Timestamp;
 
 /// A rate limiter for responses. A real peer that gets no response retries.
 #[derive(Debug)]
-pub struct Answers {
+pub struct RateLimiter {
     per_second: u32,
     given: u32,
     since: Timestamp,
 }
 
-impl Answers {
+impl RateLimiter {
     /// Creates a limit of `per_second` answers a second.
     pub fn new(per_second: u32) -> Self {
         Self { per_second, given: 0, since: Timestamp::ZERO }
@@ -40,7 +40,7 @@ mod tests {
     //= docs/protocol.md#wr-4
     #[test]
     fn each_second_has_its_own_answers() {
-        let mut answers = Answers::new(2);
+        let mut answers = RateLimiter::new(2);
         let taken =
             [5_000, 5_001, 5_999, 6_000, 6_001, 6_002].map(|ms| answers.take(Timestamp::from_millis(ms)));
         assert_eq!(taken, [true, true, false, true, true, false]);
