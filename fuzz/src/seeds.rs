@@ -98,9 +98,9 @@ fn stories() -> Vec<(String, Vec<u8>)> {
     const REFUSED: [u8; 5] = [6, 0, 1, 0, 1];
     const ALIVE: [u8; 5] = [6, 0, 1, 0, 0];
     const JOIN: [u8; 11] = [FRAME, 11, 0, 0, 12, 11, 0, 0, 0, 0, 0];
-    const PREPARE: [u8; 14] = [FRAME, 1, 0, 0, 18, 0, 1, 0, 0, 6, 0, 0, 0, 0];
+    const REQUEST_ACCEPT: [u8; 14] = [FRAME, 1, 0, 0, 18, 0, 1, 0, 0, 6, 0, 0, 0, 0];
     const INSTALL: [u8; 14] = [FRAME, 1, 0, 0, 23, 0, 0, 0, 6, 0, 0, 0, 0, 0];
-    const PROMISE: [u8; 11] = [FRAME, 1, 0, 0, 16, 0, 2, 2, 0, 0, 0];
+    const REQUEST_PROMISE: [u8; 11] = [FRAME, 1, 0, 0, 16, 0, 2, 2, 0, 0, 0];
     const KNOCK: [u8; 8] = [DATAGRAM, 11, 0, 0, 0, 0, 0, 0];
     const SICK: [u8; 4] = [7, 0, 11, 1];
     const ASKED: [u8; 3] = [10, 0, 0];
@@ -113,7 +113,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
     let silence = [&BEAT_BUT_1[..], &WAKE, &ANSWER_BUT_1].concat();
     let removal = all(&[&silence.repeat(18), &REFUSED, &ANSWER_BUT_1, &silence.repeat(10)]);
     let admission = all(&[&JOIN, &ANSWER, &ALIVE, &settled, &settled]);
-    let changes = all(&[&PREPARE, &INSTALL, &BEAT, &WAKE]);
+    let changes = all(&[&REQUEST_ACCEPT, &INSTALL, &BEAT, &WAKE]);
     let leave = [7, 0, 14];
     let check = [7, 1, 4];
     let expel = [7, 1, 9, 0, 0];
@@ -131,7 +131,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
         ("coordinator-dies", all(&[&SECOND_OF_6, &settled, &removal])),
         ("joins-then-dies", all(&[&COORDINATOR_OF_5, &settled, &admission, &removal])),
         ("follows", all(&[&SECOND_OF_6, &settled, &changes.repeat(4)])),
-        ("promises", all(&[&SECOND_OF_6, &settled, &PROMISE, &PREPARE, &settled])),
+        ("promises", all(&[&SECOND_OF_6, &settled, &REQUEST_PROMISE, &REQUEST_ACCEPT, &settled])),
         ("is-asked", all(&[&COORDINATOR_OF_5, &settled, &ASKED, &SICK, &ASKED, &settled])),
         ("leaves", all(&[&COORDINATOR_OF_5, &settled, &leave, &settled, &settled])),
         ("follower-leaves", all(&[&SECOND_OF_6, &settled, &leave, &settled, &settled])),
@@ -140,7 +140,7 @@ fn stories() -> Vec<(String, Vec<u8>)> {
         ("joins-others", all(&[&[1, 1, 0, 0], &[0, 3, 1].repeat(40)])),
         ("expels-at-length", all(&[&COORDINATOR_OF_5, &settled, &lengthy, &settled, &settled])),
         ("last-number", all(&[&[1, 1, 0, 0], &last_view, &INSTALL, &settled, &changes])),
-        ("stranger-knocks", all(&[&SECOND_OF_6, &settled, &PREPARE, &KNOCK, &settled])),
+        ("stranger-knocks", all(&[&SECOND_OF_6, &settled, &REQUEST_ACCEPT, &KNOCK, &settled])),
         ("promised-nonsense", all(&[&SECOND_OF_6, &settled, &nonsense, &silence.repeat(10)])),
         ("quiet-lists", all(&[&SECOND_OF_6, &settled, &[PROCESS, 2, 1, 1 << 5, 5], &[0; 10], &settled])),
         ("founds", all(&[&SEED_OF_3, &[WAKE.as_slice(), &ANSWER_BUT_1].concat().repeat(40)])),

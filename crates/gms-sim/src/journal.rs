@@ -112,9 +112,9 @@ fn datagram_text(body: &DatagramBody) -> String {
 
 fn frame_text(body: &FrameBody) -> String {
     match body {
-        FrameBody::Prepare { ballot, change } => {
+        FrameBody::RequestAccept { ballot, change } => {
             let (round, place, makes) = (ballot.round, ballot.place, change.makes());
-            format!("Prepare round {round} place {place} makes {makes}: {}", change_text(change))
+            format!("RequestAccept round {round} place {place} makes {makes}: {}", change_text(change))
         }
         FrameBody::Install(Installation::Changes(changes)) => {
             let each = changes.iter().map(|d| format!("{}: {}", d.change.makes(), change_text(&d.change)));
@@ -198,7 +198,7 @@ mod tests {
         run_watched(scenario(1), &mut journal).unwrap();
         let lines = journal.lines();
         let has = |text: &str| lines.iter().any(|line| line.contains(text));
-        assert!(has("Prepare round 0 place 0"), "{lines:?}");
+        assert!(has("RequestAccept round 0 place 0"), "{lines:?}");
         assert!(has("* view 2 "), "{lines:?}");
         assert!(has("verdict: Gone"), "{lines:?}");
     }

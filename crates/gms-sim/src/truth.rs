@@ -320,7 +320,7 @@ impl Truth {
             }
             StepKind::ReceivedFrame { frame, .. } if !is_joining(&frame.body) => (&frame.head, 1),
             StepKind::SentFrame { frame, .. } => {
-                if let FrameBody::Prepare { change, .. } = &frame.body {
+                if let FrameBody::RequestAccept { change, .. } = &frame.body {
                     self.proposed_lists.extend(change.seeds.clone());
                 }
                 return;

@@ -80,10 +80,12 @@ fn to_frame(stage: &Stage<'_>, n: usize, body: &FrameBody) -> Vec<Reply> {
             });
             return granted.collect();
         }
-        FrameBody::Promise { ballot, base, .. } => {
+        FrameBody::RequestPromise { ballot, base, .. } => {
             FrameBody::Promised { ballot: *ballot, base: *base, accepted: None }
         }
-        FrameBody::Prepare { ballot, change } => FrameBody::Accepted { ballot: *ballot, base: change.base },
+        FrameBody::RequestAccept { ballot, change } => {
+            FrameBody::Accepted { ballot: *ballot, base: change.base }
+        }
         FrameBody::Install(Installation::Changes(changes)) => match changes.last() {
             Some(last) => FrameBody::Installed { view: last.change.makes() },
             None => return Vec::new(),

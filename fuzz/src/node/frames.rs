@@ -189,7 +189,7 @@ fn about_agreement(stage: &mut Stage<'_>, kind: usize, n: usize) -> FrameBody {
     let (base, base_digest) = base(stage);
     let ballot = ballot(stage, n);
     match kind {
-        16 => FrameBody::Promise { ballot, base, base_digest },
+        16 => FrameBody::RequestPromise { ballot, base, base_digest },
         17 => {
             let mut accepted = None;
             if stage.draw.one_in(2) {
@@ -197,7 +197,7 @@ fn about_agreement(stage: &mut Stage<'_>, kind: usize, n: usize) -> FrameBody {
             }
             FrameBody::Promised { ballot, base, accepted }
         }
-        18 => FrameBody::Prepare { ballot, change: changes::any_change(stage) },
+        18 => FrameBody::RequestAccept { ballot, change: changes::any_change(stage) },
         19 => FrameBody::Accepted { ballot, base },
         _ => {
             let is_promised = stage.draw.one_in(2);

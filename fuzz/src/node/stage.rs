@@ -344,9 +344,9 @@ impl<'a> Stage<'a> {
             FrameBody::Fence { members, .. } => {
                 members.iter().for_each(|target| self.said.checks.push(target.check));
             }
-            FrameBody::Promise { ballot, .. } => self.said.ballots.push(*ballot),
+            FrameBody::RequestPromise { ballot, .. } => self.said.ballots.push(*ballot),
             FrameBody::Install(Installation::Whole { view, .. }) => self.founded = Some(view.cluster()),
-            FrameBody::Prepare { ballot, change } => {
+            FrameBody::RequestAccept { ballot, change } => {
                 self.said.ballots.push(*ballot);
                 self.said.changes.push(change.clone());
             }

@@ -101,11 +101,11 @@ fn change_request(request: &ChangeRequest, names: &Names) -> Value {
 /// The fields of the consensus messages that decide the next view. Other messages get none.
 fn ballots(body: &FrameBody, names: &Names) -> Value {
     match body {
-        FrameBody::Promise { ballot: b, base, .. } => json!({ "ballot": ballot(*b), "base": base.0 }),
+        FrameBody::RequestPromise { ballot: b, base, .. } => json!({ "ballot": ballot(*b), "base": base.0 }),
         FrameBody::Promised { ballot: b, base, accepted } => {
             json!({ "ballot": ballot(*b), "base": base.0, "accepted": accepted.as_ref().map(|(b, _)| ballot(*b)) })
         }
-        FrameBody::Prepare { ballot: b, change: c } => {
+        FrameBody::RequestAccept { ballot: b, change: c } => {
             let mut fields = change(c, names);
             fields["ballot"] = ballot(*b);
             fields

@@ -32,9 +32,9 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Handles phase 1 ([`FrameBody::Promise`] on the wire): promises to accept no lower ballot,
-    /// and reports the last accepted change. Returns `None` if `requester` may not use `ballot`.
-    pub(crate) fn handle_prepare(
+    /// Handles phase 1: promises to accept no lower ballot, and reports the last accepted change.
+    /// Returns `None` if `requester` may not use `ballot`.
+    pub(crate) fn handle_request_promise(
         &mut self,
         view: &View,
         requester: &MemberId,
@@ -54,10 +54,10 @@ impl Acceptor {
         })
     }
 
-    /// Handles phase 2 ([`FrameBody::Prepare`] on the wire): votes for `requester`'s change.
-    /// Returns the response, or `None` if the request is invalid.
+    /// Handles phase 2: votes for `requester`'s change. Returns the response, or `None` if the
+    /// request is invalid.
     //= docs/protocol.md#vw-2
-    pub(crate) fn handle_accept(
+    pub(crate) fn handle_request_accept(
         &mut self,
         now: Timestamp,
         view: &View,
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_prepare_keeps_its_age() {
+    fn a_repeated_proposal_keeps_its_age() {
         let (change, makes) = without(2);
         let mut acceptor = Acceptor::default();
         acceptor.accept(NOW, ballot(0, 0), &change, makes).unwrap();

@@ -120,9 +120,11 @@ impl Cluster {
         let sender = self.members[from].facts.me.id;
         let Member { facts, acceptor, proposer, .. } = &mut self.members[to];
         let answer = match body {
-            FrameBody::Promise { ballot, .. } => acceptor.handle_prepare(&facts.view, &sender, ballot),
-            FrameBody::Prepare { ballot, change } => {
-                acceptor.handle_accept(facts.now, &facts.view, &sender, ballot, change)
+            FrameBody::RequestPromise { ballot, .. } => {
+                acceptor.handle_request_promise(&facts.view, &sender, ballot)
+            }
+            FrameBody::RequestAccept { ballot, change } => {
+                acceptor.handle_request_accept(facts.now, &facts.view, &sender, ballot, change)
             }
             answer => {
                 let Some(machine) = proposer else { return };

@@ -134,8 +134,8 @@ impl CatchUp {
     pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, request: &FrameBody) {
         // These are a request for a vote to remove a silent member, and Paxos phases 1 and 2.
         let base = match request {
-            FrameBody::Fence { base, .. } | FrameBody::Promise { base, .. } => *base,
-            FrameBody::Prepare { change, .. } => change.base,
+            FrameBody::Fence { base, .. } | FrameBody::RequestPromise { base, .. } => *base,
+            FrameBody::RequestAccept { change, .. } => change.base,
             _ => return,
         };
         if base == installed.next() {

@@ -7,9 +7,6 @@
 //!
 //! Two proposers could outbid each other forever. So each backs off by its rank (`place`) in the
 //! coordinator succession, the order in which `View::voters` lists the voters.
-//!
-//! The wire names differ from the Paxos paper: `FrameBody::Promise` is the request of phase 1, and
-//! `FrameBody::Prepare` is the request of phase 2.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,7 +38,7 @@ enum Stage {
     #[default]
     Idle,
     /// Phase 1: it collects promises.
-    Preparing { ballot: Ballot, promised: SmallMap<MemberId, Option<(Ballot, Change)>> },
+    AwaitingPromises { ballot: Ballot, promised: SmallMap<MemberId, Option<(Ballot, Change)>> },
     /// Between the phases. `value` is what was accepted before, and must be proposed again.
     Promised { ballot: Ballot, value: Option<Change> },
     /// Phase 2: it collects votes.
@@ -82,10 +79,10 @@ impl Proposer {
             // We lost the right to propose during phase 1. Our ballot may already have made the
             // rightful proposer back off, so stopping now would delay the view. Continue with the
             // promises in flight, and give up only when we would have to resend.
-            Stage::Preparing { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
+            Stage::AwaitingPromises { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
                 self.stand_down()
             }
-            Stage::Preparing { ballot, promised } => {
+            Stage::AwaitingPromises { ballot, promised } => {
                 if facts.view.is_majority(|m| promised.contains_key(m)) {
                     //= docs/protocol.md#vw-8
                     let ballot = *ballot;
@@ -122,7 +119,7 @@ impl Proposer {
         ballot: Ballot,
         accepted: Option<(Ballot, Change)>,
     ) {
-        if let Stage::Preparing { ballot: mine, promised } = &mut self.stage
+        if let Stage::AwaitingPromises { ballot: mine, promised } = &mut self.stage
             && *mine == ballot
         {
             promised.insert(from, accepted);
@@ -190,7 +187,7 @@ impl Proposer {
         let ids = view.voters().map(|m| m.id);
         match &self.stage {
             Stage::Idle | Stage::Promised { .. } => Vec::new(),
-            Stage::Preparing { promised, .. } => ids.filter(|id| !promised.contains_key(id)).collect(),
+            Stage::AwaitingPromises { promised, .. } => ids.filter(|id| !promised.contains_key(id)).collect(),
             Stage::Accepting { accepted, .. } => ids.filter(|id| !accepted.contains(id)).collect(),
         }
     }
@@ -198,7 +195,7 @@ impl Proposer {
     const fn ballot(&self) -> Option<Ballot> {
         match &self.stage {
             Stage::Idle => None,
-            Stage::Preparing { ballot, .. }
+            Stage::AwaitingPromises { ballot, .. }
             | Stage::Promised { ballot, .. }
             | Stage::Accepting { ballot, .. } => Some(*ballot),
         }
@@ -255,7 +252,7 @@ impl Proposer {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.requested_at = facts.now;
-        self.stage = Stage::Preparing { ballot, promised: SmallMap::new() };
+        self.stage = Stage::AwaitingPromises { ballot, promised: SmallMap::new() };
         self.send(facts, out);
     }
 
@@ -285,9 +282,9 @@ impl Proposer {
         let ids = facts.view.voters().map(|m| m.id);
         match &self.stage {
             Stage::Idle | Stage::Promised { .. } => {}
-            Stage::Preparing { ballot, promised } => {
+            Stage::AwaitingPromises { ballot, promised } => {
                 for to in ids.filter(|id| !promised.contains_key(id)) {
-                    out.frame(to, FrameBody::Promise { ballot: *ballot, base, base_digest });
+                    out.frame(to, FrameBody::RequestPromise { ballot: *ballot, base, base_digest });
                 }
             }
             Stage::Accepting { ballot, change, accepted } => {
@@ -295,7 +292,7 @@ impl Proposer {
                 let short = facts.view.shorten(change);
                 for to in ids.filter(|id| !accepted.contains(id)) {
                     let change = if facts.is_me(&to) { Change::clone(change) } else { short.clone() };
-                    out.frame(to, FrameBody::Prepare { ballot: *ballot, change });
+                    out.frame(to, FrameBody::RequestAccept { ballot: *ballot, change });
                 }
             }
         }

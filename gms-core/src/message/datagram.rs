@@ -185,7 +185,7 @@ pub enum DatagramBody {
 }
 
 impl DatagramBody {
-    /// Returns the message's name, as in `docs/protocol.md`.
+    /// Returns the message's name in traces.
     pub fn name(&self) -> &'static str {
         self.into()
     }

@@ -114,9 +114,10 @@ pub enum FrameBody {
     },
     /// Requests a view change from the coordinator. Retries go to all voters.
     Request(ChangeRequest),
-    /// Paxos phase 1a, which the literature calls *Prepare*: a new coordinator asks the voters for
-    /// a promise. Answered by `Promised` or `Refused`.
-    Promise {
+    /// Paxos phase 1a: a new coordinator asks the voters for a promise. Answered by `Promised` or
+    /// `Refused`.
+    #[strum(serialize = "Promise")]
+    RequestPromise {
         /// The coordinator's ballot.
         ballot: Ballot,
         /// The view whose successor is to be decided.
@@ -124,7 +125,7 @@ pub enum FrameBody {
         /// Digest of the base view.
         base_digest: Digest,
     },
-    /// Paxos phase 1b, which the literature calls *Promise*: a voter will accept no lower ballot.
+    /// Paxos phase 1b: a voter will accept no lower ballot.
     Promised {
         /// The ballot promised.
         ballot: Ballot,
@@ -133,9 +134,10 @@ pub enum FrameBody {
         /// The change accepted before, and in which ballot.
         accepted: Option<(Ballot, Change)>,
     },
-    /// Paxos phase 2a, which the literature calls *Accept*: the coordinator asks the voters to
-    /// accept a change. Despite its name, this is not phase 1. Answered by `Accepted` or `Refused`.
-    Prepare {
+    /// Paxos phase 2a: the coordinator asks the voters to accept a change. Answered by `Accepted`
+    /// or `Refused`.
+    #[strum(serialize = "Prepare")]
+    RequestAccept {
         /// The coordinator's ballot.
         ballot: Ballot,
         /// The change proposed.
@@ -183,7 +185,7 @@ pub enum FrameBody {
 }
 
 impl FrameBody {
-    /// Returns the message's name, as in `docs/protocol.md`.
+    /// Returns the message's name in traces.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Request(request) => request.into(),

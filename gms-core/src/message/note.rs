@@ -109,7 +109,7 @@ impl NoteBody {
         matches!(self, Self::Piece { .. } | Self::Segment { .. } | Self::SegmentAck { .. } | Self::Quiet(_))
     }
 
-    /// Returns the message's name, as in `docs/protocol.md`.
+    /// Returns the message's name in traces.
     pub fn name(&self) -> &'static str {
         self.into()
     }

@@ -334,8 +334,8 @@ fn a_member_without_the_base_asks() {
 fn an_accepted_change_without_install_is_unfinished() {
     let (mut node, view) = settled(2);
     let ballot = ROUND_ZERO;
-    let prepare = FrameBody::Prepare { ballot, change: Change::empty(&view, id(0)) };
-    node.step(at(1_010), frame(0, 2, &view, 1, prepare));
+    let proposal = FrameBody::RequestAccept { ballot, change: Change::empty(&view, id(0)) };
+    node.step(at(1_010), frame(0, 2, &view, 1, proposal));
     let base = view.id();
     let vote = drain(&mut node).into_iter().find_map(sent_back);
     assert_eq!(vote, Some(FrameBody::Accepted { ballot, base }));
@@ -352,8 +352,8 @@ fn accepting_ones_own_expulsion_isolates_first() {
     let (mut node, view) = settled(2);
     reply(&mut node, 1_010, with_head(heartbeat(0, 2, &view, 1), |head| head.echo = ack(1)));
     let change = Change { expelled: vec![expelled(2)], ..Change::empty(&view, id(0)) };
-    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
-    let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, prepare));
+    let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change };
+    let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, proposal));
     let [Output::Event(Event::Isolated(_)), Output::SendStream { frame, .. }] = said.as_slice() else {
         panic!("{said:?}")
     };
@@ -368,8 +368,8 @@ fn an_empty_change_finishes_a_view() {
     let unfinished = FrameBody::Request(ChangeRequest::Unfinished { base: view.id(), why });
     node.step(at(1_010), frame(2, 0, &view, 1, unfinished));
     let said = frames(run(&mut node, 1_100));
-    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
-    assert_eq!(said, [1, 2].map(|n| (at(1_010), addr(n), prepare.clone())));
+    let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
+    assert_eq!(said, [1, 2].map(|n| (at(1_010), addr(n), proposal.clone())));
 }
 
 #[test]
@@ -390,8 +390,8 @@ fn a_verifier_hears_an_overtaken_checker() {
 fn strangers_get_no_more_bytes_than_they_sent() {
     let (mut node, view) = settled(1);
     // With a change accepted, heads are longer than the stranger's.
-    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
-    reply(&mut node, 1_010, frame(0, 1, &view, 1, prepare));
+    let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
+    reply(&mut node, 1_010, frame(0, 1, &view, 1, proposal));
     let stranger = heartbeat(9, 1, &view, 1);
     let Input::Datagram { datagram: question, .. } = &stranger else { unreachable!("a datagram") };
     let spent = encoded_datagram(question).len();

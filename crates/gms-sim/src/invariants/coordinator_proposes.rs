@@ -2,7 +2,7 @@
 //!
 //! Each change of the member list is one Paxos instance among the voters of the previous list
 //! (`base`). Two proposers must never share a ballot, so a ballot has a round and the proposer's
-//! `place` in the order of succession. `Promise` starts phase 1, and `Prepare` phase 2.
+//! `place` in the order of succession.
 //!
 //! - A ballot never has two values.
 //! - A proposer uses only ballots with its own place.
@@ -74,10 +74,10 @@ impl Observer for CoordinatorProposes {
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
             StepKind::SentFrame { frame, .. } => match &frame.body {
-                FrameBody::Prepare { ballot, change } => {
+                FrameBody::RequestAccept { ballot, change } => {
                     self.proposed(look, by, frame.head.cluster, (*ballot, change))
                 }
-                FrameBody::Promise { ballot, .. } if ballot.round == 0 => {
+                FrameBody::RequestPromise { ballot, .. } if ballot.round == 0 => {
                     Err(format!("{} asked for promises in round 0", look.processes[by].member().name))
                 }
                 _ => Ok(()),

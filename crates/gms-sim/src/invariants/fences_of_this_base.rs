@@ -55,7 +55,7 @@ impl Observer for FencesOfThisBase {
                 self.granted.note((cluster, *base, *member, look.processes[by].member().id), ());
                 Ok(())
             }
-            FrameBody::Prepare { change, .. } => self.proposed(look, cluster, change),
+            FrameBody::RequestAccept { change, .. } => self.proposed(look, cluster, change),
             _ => Ok(()),
         }
     }

@@ -2,8 +2,8 @@
 //! ballot.
 //!
 //! A *view* is one numbered version of the member list. Each is decided by Paxos among the voters
-//! of the previous view, its *base* (p-4 and vw-3 in `docs/protocol.md`). `Prepare` carries the
-//! proposed change, like Paxos's accept request, and `Accepted` is a vote for it.
+//! of the previous view, its *base* (p-4 and vw-3 in `docs/protocol.md`). `RequestAccept` carries
+//! the proposed change, and `Accepted` is a vote for it.
 //!
 //! This observer records both messages as they are sent. When a view is first installed, it looks
 //! for a ballot with that view's digest and enough votes. `Seats` counts the votes.
@@ -77,7 +77,7 @@ impl Observer for MajorityDecides {
             StepKind::SentFrame { frame, .. } => {
                 let (cluster, me) = (frame.head.cluster, look.processes[by].member().id);
                 match &frame.body {
-                    FrameBody::Prepare { ballot, change } => {
+                    FrameBody::RequestAccept { ballot, change } => {
                         self.proposals.note((cluster, change.base, *ballot), (change.digest(), me));
                     }
                     FrameBody::Accepted { ballot, base } => {

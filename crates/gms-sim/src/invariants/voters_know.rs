@@ -2,9 +2,9 @@
 //! `docs/protocol.md`).
 //!
 //! A *lease* is a member's time-limited right to act for the cluster. A live voter can receive a
-//! proposal (`Prepare`) that expels it or declares it dead. Its vote (`Accepted`) may decide that
-//! change without its ever learning the result. Voters that missed the change could then keep its
-//! lease alive.
+//! proposal (`RequestAccept`) that expels it or declares it dead. Its vote (`Accepted`) may decide
+//! that change without its ever learning the result. Voters that missed the change could then keep
+//! its lease alive.
 
 use gms_core::member::ClusterTag;
 use gms_core::protocol::message::{Ballot, FrameBody};
@@ -51,7 +51,7 @@ impl Observer for VotersKnow {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
         let cluster = frame.head.cluster;
         match &frame.body {
-            FrameBody::Prepare { ballot, change }
+            FrameBody::RequestAccept { ballot, change }
                 if !change.crashed.is_empty() || !change.expelled.is_empty() =>
             {
                 self.proposals.note((cluster, change.base, *ballot), change.clone());

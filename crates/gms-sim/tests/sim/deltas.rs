@@ -75,7 +75,9 @@ impl Observer for SameRecords {
             }
             StepKind::SentFrame { frame, .. } => match &frame.body {
                 FrameBody::ViewRequest { held } if held.0 == 0 => return Err("a delta did not fit".into()),
-                FrameBody::Prepare { change, .. } if change.updated.iter().any(|it| it.wire.is_empty()) => {
+                FrameBody::RequestAccept { change, .. }
+                    if change.updated.iter().any(|it| it.wire.is_empty()) =>
+                {
                     self.deltas += 1;
                 }
                 _ => {}

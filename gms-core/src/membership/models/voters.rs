@@ -1,7 +1,7 @@
 //! The state of the Paxos model: members that vote and propose, and the messages between them.
 //!
-//! Each decision applies a change to one view, the "base", to make the next. `Promise` is the
-//! request of phase 1, and `Prepare` that of phase 2. The seed list is the set of voters.
+//! Each decision applies a change to one view, the "base", to make the next. The seed list is the
+//! set of voters.
 
 mod mail;
 mod voter;
@@ -186,14 +186,15 @@ impl World {
         self.change_voter(who, |voter| {
             let base_is_held = |base| base == voter.view.id();
             match body {
-                FrameBody::Promise { ballot, base, base_digest }
+                FrameBody::RequestPromise { ballot, base, base_digest }
                     if base_is_held(base) && base_digest == voter.view.digest() =>
                 {
-                    let answer = voter.acceptor.handle_prepare(&voter.view, &sender, ballot);
+                    let answer = voter.acceptor.handle_request_promise(&voter.view, &sender, ballot);
                     answer.map(|answer| out.frame(sender, answer));
                 }
-                FrameBody::Prepare { ballot, change } => {
-                    let answer = voter.acceptor.handle_accept(NOW, &voter.view, &sender, ballot, change);
+                FrameBody::RequestAccept { ballot, change } => {
+                    let answer =
+                        voter.acceptor.handle_request_accept(NOW, &voter.view, &sender, ballot, change);
                     answer.map(|answer| out.frame(sender, answer));
                 }
                 FrameBody::Promised { ballot, base, accepted } if base_is_held(base) => {

@@ -12,7 +12,7 @@ impl Hash for Proposer {
         self.highest.hash(state);
         match &self.stage {
             Stage::Idle => 0_u8.hash(state),
-            Stage::Preparing { ballot, promised } => {
+            Stage::AwaitingPromises { ballot, promised } => {
                 (1_u8, ballot).hash(state);
                 for (member, accepted) in promised {
                     (member, accepted.as_ref().map(|(ballot, change)| (ballot, change.digest()))).hash(state);
@@ -32,7 +32,7 @@ impl Proposer {
     /// Whether this answer of `from` to the ballot under way would be the first.
     pub(crate) fn awaits(&self, from: &MemberId, answer: &FrameBody) -> bool {
         match (&self.stage, answer) {
-            (Stage::Preparing { ballot: mine, promised }, FrameBody::Promised { ballot, .. }) => {
+            (Stage::AwaitingPromises { ballot: mine, promised }, FrameBody::Promised { ballot, .. }) => {
                 mine == ballot && !promised.contains_key(from)
             }
             (Stage::Accepting { ballot: mine, accepted, .. }, FrameBody::Accepted { ballot, .. }) => {

@@ -5,7 +5,7 @@ use crate::testing::*;
 const FIRST: Ballot = Ballot { round: 1, place: 1 };
 
 fn promise(view: &View, ballot: Ballot) -> FrameBody {
-    FrameBody::Promise { ballot, base: view.id(), base_digest: view.digest() }
+    FrameBody::RequestPromise { ballot, base: view.id(), base_digest: view.digest() }
 }
 
 /// One member with its proposer, in a view of four whose first three hold the seats, and what it is asked to decide.
@@ -61,7 +61,10 @@ impl Fixture {
 
     /// The proposal to all voters, under the first ballot, that `who` leave.
     fn proposal(&self, who: &[u8]) -> Vec<(MemberId, FrameBody)> {
-        to_each(&[0, 1, 2], &FrameBody::Prepare { ballot: FIRST, change: leaving(&self.facts.view, who) })
+        to_each(
+            &[0, 1, 2],
+            &FrameBody::RequestAccept { ballot: FIRST, change: leaving(&self.facts.view, who) },
+        )
     }
 
     fn refused(&mut self, ballot: Ballot, why: &Refusal) {
@@ -74,8 +77,8 @@ impl Fixture {
 fn an_idle_coordinator_proposes_at_once() {
     let mut test = Fixture::coordinator();
     let change = leaving(&test.facts.view, &[2]);
-    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change };
-    assert_eq!(test.sends(100), to_each(&[0, 1, 2], &prepare));
+    let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change };
+    assert_eq!(test.sends(100), to_each(&[0, 1, 2], &proposal));
 }
 
 #[test]
@@ -179,7 +182,7 @@ fn a_ready_plan_ends_the_wait() {
         let change =
             Change { crashed: vec![crash(3, Verdict::Gone, &[])], ..Change::empty(&test.facts.view, id(0)) };
         test.plan = Plan::Ready(change.clone());
-        assert_eq!(test.sends(101), to_each(&[0, 1, 2], &FrameBody::Prepare { ballot, change }));
+        assert_eq!(test.sends(101), to_each(&[0, 1, 2], &FrameBody::RequestAccept { ballot, change }));
     }
 }
 
@@ -244,8 +247,10 @@ fn a_ballot_is_never_used_twice() {
 fn a_coordinator_with_votes_needs_both_phases() {
     let view = Fixture::coordinator().facts.view;
     let (mut promised, mut accepted) = (Acceptor::default(), Acceptor::default());
-    assert!(promised.handle_prepare(&view, &id(1), FIRST).is_some());
-    assert!(accepted.handle_accept(at(50), &view, &id(0), ROUND_ZERO, leaving(&view, &[2])).is_some());
+    assert!(promised.handle_request_promise(&view, &id(1), FIRST).is_some());
+    assert!(
+        accepted.handle_request_accept(at(50), &view, &id(0), ROUND_ZERO, leaving(&view, &[2])).is_some()
+    );
     let ballot = Ballot { round: 1, place: 0 };
     for acceptor in [promised, accepted] {
         let mut test = Fixture::coordinator();

@@ -257,7 +257,7 @@ fn a_view_of_ten_thousand_fits_a_frame() {
     let view = view_of(1);
     let mut change = Change::empty(&view, id(0));
     change.joined = (1..10_000).map(|n| one_of_many(n).into()).collect();
-    let body = FrameBody::Prepare { ballot: Ballot { round: 0, place: 0 }, change };
+    let body = FrameBody::RequestAccept { ballot: Ballot { round: 0, place: 0 }, change };
     let frame = Frame { head: head(), body };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
     let whole = Installation::Whole { view: Box::new(large_view(100, 5, 2)), rest: Duration::from_secs(1) };

@@ -1,9 +1,9 @@
 //! Validates incoming *frames*, the messages on reliable streams, and routes them.
 //!
 //! Most frames serve the Paxos round that decides the next view. Each names its *base*, the view to
-//! be changed, and counts only if that is our view. The wire names differ from the usual ones:
+//! be changed, and counts only if that is our view.
 //!
-//! - `Promise` and `Promised` are phase 1, and `Prepare` and `Accepted` are phase 2.
+//! - `RequestPromise` and `Promised` are phase 1, and `RequestAccept` and `Accepted` are phase 2.
 //! - `Install` carries the decision.
 //! - `Fence` requests a vote to remove a silent member. `Fenced` grants it, `NotYet` defers it, and
 //!   `Heard` says that the member is alive.
@@ -188,9 +188,9 @@ impl InView {
     ) {
         let installed = self.facts.view.id();
         match body {
-            FrameBody::Promise { ballot, base, base_digest } => {
+            FrameBody::RequestPromise { ballot, base, base_digest } => {
                 let response = if self.check_base(from, base, base_digest, out) {
-                    self.agreement.acceptor.handle_prepare(&self.facts.view, &from, ballot)
+                    self.agreement.acceptor.handle_request_promise(&self.facts.view, &from, ballot)
                 } else {
                     Some(FrameBody::Refused { ballot, base, why: Refusal::OtherView(installed) })
                 };
@@ -199,7 +199,7 @@ impl InView {
             FrameBody::Promised { ballot, base, accepted } if base == installed => {
                 self.agreement.proposer.handle_promised(from, ballot, accepted);
             }
-            FrameBody::Prepare { ballot, change } => {
+            FrameBody::RequestAccept { ballot, change } => {
                 planted!(VotesAhead => if change.base > installed {
                     return send_vote(from, reply, Some(FrameBody::Accepted { ballot, base: change.base }), out);
                 });
@@ -208,7 +208,8 @@ impl InView {
                 }
                 let Facts { now, view, .. } = &self.facts;
                 let Some(change) = view.expand(change) else { return };
-                let response = self.agreement.acceptor.handle_accept(*now, view, &from, ballot, change);
+                let response =
+                    self.agreement.acceptor.handle_request_accept(*now, view, &from, ballot, change);
                 if matches!(response, Some(FrameBody::Accepted { .. })) {
                     // If the change removes us, our lease must end before the vote is sent.
                     self.update_quorum_state(out);

@@ -26,7 +26,7 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
     node.step(at(1_010), frame(2, 0, &next, 2, request));
     node.step(at(1_010), frame(1, 0, &next, 2, install(first)));
     let mut sent = sent(&mut node).into_iter();
-    let proposed = sent.find_map(pick!((_, _, FrameBody::Prepare { change, .. }) => change.updated));
+    let proposed = sent.find_map(pick!((_, _, FrameBody::RequestAccept { change, .. }) => change.updated));
     assert_eq!(proposed, Some(vec![delta]));
 }
 
@@ -37,8 +37,8 @@ fn a_member_with_a_wrong_base_takes_a_whole_view() {
     reply(&mut node, 1_000, frame(0, 1, &view, 1, install(wishes(&view, 1, "b"))));
     let base = view.apply(&wishes(&view, 1, "a")).unwrap();
     let change = wishes(&base, 2, "a");
-    let prepare = FrameBody::Prepare { ballot: ROUND_ZERO, change: base.shorten(&change) };
-    node.step(at(1_010), frame(0, 1, &base, 2, prepare));
+    let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change: base.shorten(&change) };
+    node.step(at(1_010), frame(0, 1, &base, 2, proposal));
     assert!(!drain(&mut node).iter().any(|output| matches!(output, Output::SendStream { .. })), "it voted");
     let next = base.apply(&change).unwrap();
     node.step(at(1_010), frame(0, 1, &next, 3, install(base.shorten(&change))));

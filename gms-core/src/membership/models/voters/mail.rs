@@ -1,7 +1,6 @@
 //! The network of the Paxos model: the messages in flight, and which can still have an effect.
 //!
-//! `Promise` is the request of phase 1, and `Prepare` that of phase 2. A message's `base` is the
-//! view whose successor is being decided.
+//! A message's `base` is the view whose successor is being decided.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -21,13 +20,13 @@ impl Hash for Envelope {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.from, self.to, self.body.name()).hash(state);
         match &self.body {
-            FrameBody::Promise { ballot, base, .. } | FrameBody::Accepted { ballot, base } => {
+            FrameBody::RequestPromise { ballot, base, .. } | FrameBody::Accepted { ballot, base } => {
                 (ballot, base).hash(state);
             }
             FrameBody::Promised { ballot, base, accepted } => {
                 (ballot, base, accepted.as_ref().map(|(b, c)| (b, c.digest()))).hash(state);
             }
-            FrameBody::Prepare { ballot, change } => (ballot, change.digest()).hash(state),
+            FrameBody::RequestAccept { ballot, change } => (ballot, change.digest()).hash(state),
             FrameBody::Refused { ballot, base, why: Refusal::Promised(higher) } => {
                 (ballot, base, higher).hash(state);
             }
@@ -77,13 +76,13 @@ impl World {
         let promised = |ballot| receiver.acceptor.promised().map(|p| p.cmp(&ballot));
         match &e.body {
             _ if receiver.gone => false,
-            FrameBody::Promise { ballot, base, .. } => match promised(*ballot) {
+            FrameBody::RequestPromise { ballot, base, .. } => match promised(*ballot) {
                 _ if *base != held => *base > held,
                 None | Some(Ordering::Less) => true,
                 Some(Ordering::Equal) => false,
                 Some(Ordering::Greater) => wants_refusal(*ballot),
             },
-            FrameBody::Prepare { ballot, change } => match promised(*ballot) {
+            FrameBody::RequestAccept { ballot, change } => match promised(*ballot) {
                 _ if change.base != held => change.base > held,
                 Some(Ordering::Greater) => wants_refusal(*ballot),
                 _ => receiver.acceptor.accepted().is_none_or(|a| a.ballot != *ballot),
