@@ -21,8 +21,8 @@ use crate::member::MemberId;
 /// Maximum number of accusations kept in one record; later ones are counted in
 /// [`Evidence::more_accusations`].
 pub const ACCUSATIONS_MAX: usize = 8;
-/// Maximum number of removal votes listed in [`Evidence::fenced_by`].
-pub const FENCES_MAX: usize = 32;
+/// Maximum number of removal votes listed in [`Evidence::removal_votes`].
+pub const REMOVAL_VOTES_MAX: usize = 32;
 
 /// Why a member was suspected or checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, strum::IntoStaticStr)]
@@ -198,7 +198,8 @@ pub struct Evidence {
     /// The check's conclusion about the suspect.
     pub verdict: Verdict,
     /// The members that gave a removal vote. Only a removal for silence needs these.
-    pub fenced_by: Vec<MemberId>,
+    #[serde(rename = "fenced_by")]
+    pub removal_votes: Vec<MemberId>,
 }
 
 impl Evidence {
@@ -241,8 +242,8 @@ impl Evidence {
             }
         }
         parts.push(format!("found {} after {} of silence", self.verdict, rounded(self.silent_for)));
-        if !self.fenced_by.is_empty() {
-            let names: Vec<_> = self.fenced_by.iter().map(name_of).collect();
+        if !self.removal_votes.is_empty() {
+            let names: Vec<_> = self.removal_votes.iter().map(name_of).collect();
             parts.push(format!("{} voted to remove it", names.join(", ")));
         }
         parts.join("; ")

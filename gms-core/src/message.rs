@@ -17,7 +17,7 @@ pub(crate) mod refusal;
 mod v2;
 mod zeros;
 
-pub use agreement::{Ballot, Decided, FenceTarget, Installation, Refusal, UnfinishedReason};
+pub use agreement::{Ballot, Decided, Installation, Refusal, RemovalTarget, UnfinishedReason};
 pub use change_request::ChangeRequest;
 pub use check::{CheckAnswer, CheckRequest};
 pub use datagram::{Answers, Asked, ClusterInfo, Datagram, DatagramBody, Membership, SuspectRequest};

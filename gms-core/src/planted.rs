@@ -7,9 +7,8 @@
 //!
 //! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.
 //! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, an
-//! *echo* is an ack, a *fence* is a removal vote, and the *rest* is a cluster's startup grace
-//! period. A *turn* is one term of owning a role, a *slot* is a scheduled run, and a *memo* is a
-//! snapshot.
+//! *echo* is an ack, and the *rest* is a cluster's startup grace period. A *turn* is one term of
+//! owning a role, a *slot* is a scheduled run, and a *memo* is a snapshot.
 //!
 //! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
 //! another program that holds a role through a member, under a lease from that member. The *seeds*
@@ -96,7 +95,7 @@ faults! {
     /// vw-4: a higher view number in a header is not followed.
     BehindForEver,
     /// st-4: no removal vote is needed.
-    NoFences,
+    NoRemovalVotes,
     /// st-4: the suspect counts as voting for its own removal.
     SuspectVotes,
     /// vw-8: a new coordinator does not go on with what was accepted.
@@ -114,7 +113,7 @@ faults! {
     /// vw-18: an excluded member goes on.
     ExcludedGoesOn,
     /// vw-20: a removal vote is granted before the suspect was silent for R.
-    FenceBeforeR,
+    RemovalVoteBeforeR,
     /// vw-20: a voter grants a removal vote before its last ack has expired.
     EchoNotWaitedFor,
     /// vw-20: a voter keeps acking the suspect while its removal vote is pending.
@@ -122,11 +121,11 @@ faults! {
     /// vw-20: a voter does not report that it has heard the suspect.
     HeardUntold,
     /// vw-21: contact takes a granted removal vote back.
-    FenceTakenBack,
+    RemovalVoteTakenBack,
     /// vw-21: acks go on after a removal vote was granted.
     EchoAfterGrant,
     /// vw-21: removal votes from one view count in the next.
-    FencesOutliveBase,
+    RemovalVotesOutliveBase,
     /// vw-23: no member reports an unfinished view change.
     UnfinishedUnsaid,
     /// fd-26: a stopped clock goes unnoticed.
@@ -148,7 +147,7 @@ faults! {
     /// st-25: a new list's cluster goes on although it has lost a founder in its grace period.
     FoundersGoOnAlone,
     /// st-4: a new voter grants removal votes at once.
-    NewcomersFence,
+    NewcomersVoteForRemoval,
     /// st-5: a seed's response counts as fresh from its arrival, not from when it was requested.
     HeardIsAnswered,
     /// st-6: a member never gives its view up.
@@ -411,8 +410,8 @@ mod switch {
         fn faults_are_planted_in_one_thread() {
             let _nothing = plant(&[]);
             {
-                let _planted = plant(&[Planted::NoHold, Planted::NoFences]);
-                assert!(is(Planted::NoHold) && is(Planted::NoFences) && !is(Planted::NoRest));
+                let _planted = plant(&[Planted::NoHold, Planted::NoRemovalVotes]);
+                assert!(is(Planted::NoHold) && is(Planted::NoRemovalVotes) && !is(Planted::NoRest));
                 let elsewhere = std::thread::spawn(|| {
                     let _nothing = plant(&[]);
                     is(Planted::NoHold)

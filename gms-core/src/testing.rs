@@ -323,8 +323,8 @@ pub(crate) fn to_each(members: &[u8], body: &FrameBody) -> Vec<(MemberId, FrameB
     members.iter().map(|n| (id(*n), body.clone())).collect()
 }
 
-/// The evidence of a final check, with removal votes from the members in `fenced_by`.
-pub(crate) fn evidence(verdict: Verdict, fenced_by: &[u8]) -> Arc<Evidence> {
+/// The evidence of a final check, for which the members in `removal_votes` have voted.
+pub(crate) fn evidence(verdict: Verdict, removal_votes: &[u8]) -> Arc<Evidence> {
     Arc::new(Evidence {
         checker: id(0),
         reason: Reason::Silent,
@@ -336,13 +336,13 @@ pub(crate) fn evidence(verdict: Verdict, fenced_by: &[u8]) -> Arc<Evidence> {
         probe: None,
         verifiers: Vec::new(),
         verdict,
-        fenced_by: fenced_by.iter().map(|n| id(*n)).collect(),
+        removal_votes: removal_votes.iter().map(|n| id(*n)).collect(),
     })
 }
 
 /// The removal of a member after such a check.
-pub(crate) fn crash(n: u8, verdict: Verdict, fenced_by: &[u8]) -> Crashed {
-    Crashed { member: id(n), evidence: evidence(verdict, fenced_by) }
+pub(crate) fn crash(n: u8, verdict: Verdict, removal_votes: &[u8]) -> Crashed {
+    Crashed { member: id(n), evidence: evidence(verdict, removal_votes) }
 }
 
 /// The removal of member `n` by an operator.

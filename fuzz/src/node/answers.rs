@@ -73,10 +73,10 @@ fn to_datagram(stage: &Stage<'_>, n: usize, body: &DatagramBody) -> Option<Reply
 
 fn to_frame(stage: &Stage<'_>, n: usize, body: &FrameBody) -> Vec<Reply> {
     let one = match body {
-        FrameBody::Fence { base, members, .. } => {
+        FrameBody::RequestRemovalVote { base, members, .. } => {
             let granted = members.iter().map(|target| {
                 let (member, check) = (target.member, target.check);
-                Reply::Frame(FrameBody::Fenced { base: *base, member, check })
+                Reply::Frame(FrameBody::RemovalVote { base: *base, member, check })
             });
             return granted.collect();
         }

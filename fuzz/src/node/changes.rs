@@ -171,7 +171,7 @@ fn evidence(stage: &mut Stage<'_>) -> Evidence {
         probe: stage.draw.of(&probes),
         verifiers: vec![VerifierReport { by: stage.id(), finding: Some(Finding::Refused) }],
         verdict: stage.draw.of(&[Verdict::Gone, Verdict::Silent, Verdict::Alive]),
-        fenced_by: vec![stage.id()],
+        removal_votes: vec![stage.id()],
     }
 }
 

@@ -6,7 +6,7 @@ use gms_core::engine::Input;
 use gms_core::event::JoinRefusal;
 use gms_core::protocol::codec;
 use gms_core::protocol::message::{
-    Asked, Ballot, ChangeRequest, FenceTarget, Frame, FrameBody, Head, Message, Note, NoteBody, Refusal,
+    Asked, Ballot, ChangeRequest, Frame, FrameBody, Head, Message, Note, NoteBody, Refusal, RemovalTarget,
     UnfinishedReason,
 };
 use gms_core::roles::Move;
@@ -84,7 +84,7 @@ fn any_body(stage: &mut Stage<'_>, n: usize) -> FrameBody {
         kind @ 16..=20 => about_agreement(stage, kind, n),
         21 => FrameBody::Installed { view: base(stage).0 },
         22 => {
-            let why = [UnfinishedReason::Accepted, UnfinishedReason::Fenced, UnfinishedReason::Isolated];
+            let why = [UnfinishedReason::Accepted, UnfinishedReason::RemovalVote, UnfinishedReason::Isolated];
             let (base, why) = (base(stage).0, stage.draw.of(&why));
             FrameBody::Request(ChangeRequest::Unfinished { base, why })
         }
@@ -106,13 +106,13 @@ fn about_removal_votes(stage: &mut Stage<'_>, kind: usize) -> FrameBody {
     match kind {
         1 => {
             let count = stage.draw.of(&[1, 1, 2, 3, 0, 20]);
-            let mut members = vec![FenceTarget { member, check, age: changes::any_span(stage) }];
+            let mut members = vec![RemovalTarget { member, check, age: changes::any_span(stage) }];
             for _ in 1..count {
-                members.push(FenceTarget { member: stage.id(), check, age: changes::any_span(stage) });
+                members.push(RemovalTarget { member: stage.id(), check, age: changes::any_span(stage) });
             }
-            FrameBody::Fence { base, base_digest, members }
+            FrameBody::RequestRemovalVote { base, base_digest, members }
         }
-        2 => FrameBody::Fenced { base, member, check },
+        2 => FrameBody::RemovalVote { base, member, check },
         3 => FrameBody::NotYet { base, member, check, left: changes::any_span(stage) },
         _ => FrameBody::Heard { base, member, check },
     }

@@ -341,7 +341,7 @@ impl<'a> Stage<'a> {
 
     fn note_frame(&mut self, peer: Option<usize>, frame: &Frame) {
         match &frame.body {
-            FrameBody::Fence { members, .. } => {
+            FrameBody::RequestRemovalVote { members, .. } => {
                 members.iter().for_each(|target| self.said.checks.push(target.check));
             }
             FrameBody::RequestPromise { ballot, .. } => self.said.ballots.push(*ballot),

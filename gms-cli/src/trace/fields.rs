@@ -47,11 +47,11 @@ pub(super) fn datagram_fields(object: &mut Object, body: &DatagramBody, names: &
 pub(super) fn frame_fields(object: &mut Object, body: &FrameBody, names: &Names) {
     let fields = match body {
         FrameBody::SuspectMembers { accusation, requests } => suspects(accusation.0, requests, names),
-        FrameBody::Fence { base, members, .. } => {
+        FrameBody::RequestRemovalVote { base, members, .. } => {
             let list: Vec<_> = members.iter().map(|m| names.of(&m.member)).collect();
             json!({ "base": base.0, "members": list })
         }
-        FrameBody::Fenced { base, member, check } | FrameBody::Heard { base, member, check } => {
+        FrameBody::RemovalVote { base, member, check } | FrameBody::Heard { base, member, check } => {
             json!({ "base": base.0, "member": names.of(member), "check": hex(check.0) })
         }
         FrameBody::NotYet { base, member, check, left } => json!({
@@ -91,7 +91,7 @@ fn change_request(request: &ChangeRequest, names: &Names) -> Value {
             "base": base.0,
             "why": match why {
                 UnfinishedReason::Accepted => "accepted",
-                UnfinishedReason::Fenced => "fenced",
+                UnfinishedReason::RemovalVote => "fenced",
                 UnfinishedReason::Isolated => "isolated",
             },
         }),

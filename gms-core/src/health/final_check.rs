@@ -409,7 +409,7 @@ impl FinalCheck {
             probe: self.outcome,
             verifiers: self.verifiers.reports().to_vec(),
             verdict,
-            fenced_by: Vec::new(),
+            removal_votes: Vec::new(),
         });
         let in_force = (verdict != Verdict::Alive).then(|| VerdictInForce {
             evidence: Arc::clone(&evidence),

@@ -20,7 +20,7 @@ use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::message::{Ballot, FenceTarget, Refusal, UnfinishedReason};
+use crate::message::{Ballot, Refusal, RemovalTarget, UnfinishedReason};
 use crate::time::Timestamp;
 use crate::time::timer::{Earliest, WakeReason};
 use crate::view::Change;
@@ -95,14 +95,14 @@ impl Agreement {
     }
 
     /// Returns the suspects that need removal votes and could get a majority of them.
-    fn removal_targets(&self, facts: &Facts, agenda: Agenda<'_>) -> Vec<FenceTarget> {
+    fn removal_targets(&self, facts: &Facts, agenda: Agenda<'_>) -> Vec<RemovalTarget> {
         let leaves = |id: &MemberId| agenda.requests.leavers().any(|leaver| leaver == *id);
         let is_wanted = |(id, verdict): &&(&MemberId, &VerdictInForce)| {
             verdict.evidence.verdict != Verdict::Gone
                 && !leaves(id)
                 && self.removal_vote_requests.can_suffice(facts, id)
         };
-        let target = |(id, verdict): &(&MemberId, &VerdictInForce)| FenceTarget {
+        let target = |(id, verdict): &(&MemberId, &VerdictInForce)| RemovalTarget {
             member: **id,
             check: verdict.check,
             age: facts.now.since(verdict.started_at),
@@ -147,7 +147,7 @@ impl Agreement {
     /// Returns the next deadline and its reason.
     pub(crate) fn poll_timeout(&self, facts: &Facts) -> Option<(Timestamp, WakeReason)> {
         let mut next = Earliest::new();
-        next.note(self.removal_votes.poll_timeout(facts), WakeReason::Fence);
+        next.note(self.removal_votes.poll_timeout(facts), WakeReason::RemovalVote);
         next.note(self.removal_vote_requests.poll_timeout(), WakeReason::Proposal);
         next.note(self.proposer.poll_timeout(facts.now), WakeReason::Proposal);
         next.get()

@@ -134,7 +134,7 @@ impl CatchUp {
     pub(crate) fn keep_if_early(&mut self, installed: ViewId, from: MemberId, request: &FrameBody) {
         // These are a request for a vote to remove a silent member, and Paxos phases 1 and 2.
         let base = match request {
-            FrameBody::Fence { base, .. } | FrameBody::RequestPromise { base, .. } => *base,
+            FrameBody::RequestRemovalVote { base, .. } | FrameBody::RequestPromise { base, .. } => *base,
             FrameBody::RequestAccept { change, .. } => change.base,
             _ => return,
         };

@@ -14,7 +14,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::evidence::{Evidence, FENCES_MAX, Verdict};
+use crate::evidence::{Evidence, REMOVAL_VOTES_MAX, Verdict};
 use crate::facts::Facts;
 use crate::health::VerdictInForce;
 use crate::member::{Member, MemberId};
@@ -339,7 +339,7 @@ fn batching_limit(facts: &Facts) -> Duration {
 
 fn with_votes(failed: &Crashed, granted: &[MemberId]) -> Crashed {
     let mut evidence = Evidence::clone(&failed.evidence);
-    evidence.fenced_by = granted.iter().take(FENCES_MAX).copied().collect();
+    evidence.removal_votes = granted.iter().take(REMOVAL_VOTES_MAX).copied().collect();
     Crashed { member: failed.member, evidence: Arc::new(evidence) }
 }
 

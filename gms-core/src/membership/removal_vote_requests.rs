@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::message::{CheckId, FenceTarget, FrameBody};
+use crate::message::{CheckId, FrameBody, RemovalTarget};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
@@ -59,12 +59,12 @@ pub(crate) struct RemovalVoteRequests {
 
 impl RemovalVoteRequests {
     /// Requests votes for the new suspects in `wanted`, and forgets suspects that it lacks.
-    pub(crate) fn sync(&mut self, facts: &Facts, wanted: &[FenceTarget], out: &mut Outbox) {
+    pub(crate) fn sync(&mut self, facts: &Facts, wanted: &[RemovalTarget], out: &mut Outbox) {
         let before = self.requested.len();
         self.requested.retain(|id, _| wanted.iter().any(|target| target.member == *id));
         self.lift_due |= self.requested.len() < before;
         let mut new = false;
-        for FenceTarget { member, check, age } in wanted.iter().cloned() {
+        for RemovalTarget { member, check, age } in wanted.iter().cloned() {
             let known = self.requested.get(&member).is_some_and(|a| a.check == check);
             if !known {
                 new = true;
@@ -88,7 +88,7 @@ impl RemovalVoteRequests {
     }
 
     /// Records a granted vote.
-    pub(crate) fn handle_vote_granted(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
+    pub(crate) fn handle_removal_vote(&mut self, from: MemberId, member: &MemberId, check: CheckId) {
         if let Some(requested) = self.requested.get_mut(member).filter(|a| a.check == check)
             && !requested.granted.contains(&from)
         {
@@ -129,7 +129,7 @@ impl RemovalVoteRequests {
     //= docs/protocol.md#st-4
     pub(crate) fn state(&self, facts: &Facts, member: &MemberId) -> RemovalVoteState {
         let Some(requested) = self.requested.get(member) else { return RemovalVoteState::Open };
-        planted!(NoFences => return RemovalVoteState::Ready);
+        planted!(NoRemovalVotes => return RemovalVoteState::Ready);
         let granted = |m: &MemberId| {
             planted!(SuspectVotes => if m == member { return true; });
             m != member && requested.granted.contains(m)
@@ -151,7 +151,7 @@ impl RemovalVoteRequests {
     /// The possible voters are this member and those not known to have been silent for R.
     //= docs/protocol.md#st-4
     pub(crate) fn can_suffice(&self, facts: &Facts, suspect: &MemberId) -> bool {
-        planted!(NoFences => return true);
+        planted!(NoRemovalVotes => return true);
         planted!(SuspectVotes => return true);
         let span = facts.timing().removal_silence();
         let may_respond = |id: &MemberId| {
@@ -186,7 +186,7 @@ impl RemovalVoteRequests {
 
     /// Forgets all votes when a view is installed, since each is valid in one view only.
     pub(crate) fn reset(&mut self) {
-        planted!(FencesOutliveBase => return);
+        planted!(RemovalVotesOutliveBase => return);
         *self = Self::default();
     }
 
@@ -194,11 +194,11 @@ impl RemovalVoteRequests {
     fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         self.retry_at = None;
         for to in facts.view.voters().map(|m| m.id) {
-            let members: Vec<FenceTarget> = self
+            let members: Vec<RemovalTarget> = self
                 .requested
                 .iter()
                 .filter(|(id, requested)| **id != to && !requested.granted.contains(&to))
-                .map(|(id, requested)| FenceTarget {
+                .map(|(id, requested)| RemovalTarget {
                     member: *id,
                     check: requested.check,
                     age: facts.now.since(requested.check_started),
@@ -218,7 +218,7 @@ impl RemovalVoteRequests {
                 out.repeat_to(to);
             }
             let (base, base_digest) = (facts.view.id(), facts.view.digest());
-            out.frame(to, FrameBody::Fence { base, base_digest, members });
+            out.frame(to, FrameBody::RequestRemovalVote { base, base_digest, members });
         }
     }
 }

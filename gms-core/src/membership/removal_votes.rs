@@ -1,4 +1,4 @@
-//! The voter's side of a removal vote (`Fence` on the wire).
+//! The voter's side of a removal vote.
 //!
 //! A silent member may be alive, so its lease must expire before it is removed. The lease rests on
 //! acks from a majority of the voters. Each ack counts for the member timeout (T) from when the
@@ -16,7 +16,7 @@ use crate::facts::Facts;
 use crate::facts::contacts::{Contact, Record};
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::message::{CheckId, FenceTarget, FrameBody};
+use crate::message::{CheckId, FrameBody, RemovalTarget};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
@@ -52,7 +52,7 @@ impl Vote {
 
     /// Whether the vote is granted. Only a new view cancels it.
     fn is_granted(&self) -> bool {
-        planted!(FenceTakenBack => return false);
+        planted!(RemovalVoteTakenBack => return false);
         self.granted_at.is_some()
     }
 }
@@ -62,20 +62,20 @@ impl RemovalVotes {
     /// A suspect's lease may still rest on the last ack from a previous voter.
     //= docs/protocol.md#st-4
     pub(crate) fn grant_from(&mut self, from: Timestamp) {
-        planted!(NewcomersFence => return);
+        planted!(NewcomersVoteForRemoval => return);
         self.may_grant_from = from;
     }
 
-    /// Responds to a vote request with `Fenced` (granted), `NotYet` or `Heard` for each suspect.
+    /// Responds to a vote request with `RemovalVote`, `NotYet` or `Heard` for each suspect.
     //= docs/protocol.md#vw-20
-    pub(crate) fn handle_vote_request(
+    pub(crate) fn handle_request_removal_vote(
         &mut self,
         facts: &Facts,
         proposer: MemberId,
-        targets: &[FenceTarget],
+        targets: &[RemovalTarget],
         out: &mut Outbox,
     ) {
-        for FenceTarget { member, check, age } in targets.iter().cloned() {
+        for RemovalTarget { member, check, age } in targets.iter().cloned() {
             if facts.is_me(&member) {
                 out.frame(proposer, FrameBody::Heard { base: facts.view.id(), member, check });
                 continue;
@@ -191,7 +191,7 @@ impl RemovalVotes {
         } else if vote.granted_at.is_some() || grantable <= facts.now {
             vote.granted_at.get_or_insert(facts.now);
             vote.withholds_ack = true;
-            out.frame(proposer, FrameBody::Fenced { base, member, check });
+            out.frame(proposer, FrameBody::RemovalVote { base, member, check });
         } else {
             vote.withholds_ack |= should_stop_acks(facts, record);
             let left = grantable.since(facts.now);
@@ -224,7 +224,7 @@ pub(crate) fn skips_acks(facts: &Facts, record: &Record) -> bool {
 
 /// How long a suspect must have been silent here before this member votes for its removal.
 fn silence_needed(facts: &Facts) -> Duration {
-    planted!(FenceBeforeR => return facts.timing().heartbeat_interval);
+    planted!(RemovalVoteBeforeR => return facts.timing().heartbeat_interval);
     facts.timing().removal_silence()
 }
 

@@ -60,7 +60,7 @@ impl Unfinished {
         if older(symptoms.accepted, timing.check_timeout) {
             Some(UnfinishedReason::Accepted)
         } else if older(symptoms.voted_at, timeout) {
-            Some(UnfinishedReason::Fenced)
+            Some(UnfinishedReason::RemovalVote)
         } else if older(self.isolated_since, timeout) {
             Some(UnfinishedReason::Isolated)
         } else {
@@ -109,7 +109,7 @@ mod tests {
         let mut unfinished = Unfinished::default();
         let voted = Symptoms { voted_at: Some(at(1_000)), ..NOTHING };
         assert_eq!(due(&mut unfinished, 1_000, NOTHING), None);
-        assert_eq!(due(&mut unfinished, 1_000, voted), Some((2_300, UnfinishedReason::Fenced)));
+        assert_eq!(due(&mut unfinished, 1_000, voted), Some((2_300, UnfinishedReason::RemovalVote)));
         let accepted = Symptoms { accepted: Some(at(1_000)), ..voted };
         assert_eq!(due(&mut unfinished, 1_000, accepted), Some((1_300, UnfinishedReason::Accepted)));
         let isolated = Symptoms { isolated_among_many: true, ..NOTHING };

@@ -52,14 +52,14 @@ pub enum UnfinishedReason {
     /// The member accepted a change, but has not received the resulting view.
     Accepted,
     /// The member granted a removal vote long ago.
-    Fenced,
+    RemovalVote,
     /// The member hears a majority but lacks its acks, perhaps because of removal votes against it.
     Isolated,
 }
 
 /// The subject of a removal vote: a member that a proposer wants to remove for silence.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FenceTarget {
+pub struct RemovalTarget {
     /// The suspect.
     pub member: MemberId,
     /// The final check that found the member silent.

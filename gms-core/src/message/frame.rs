@@ -5,7 +5,7 @@
 //!
 //! A silent suspect first fails the coordinator's final check. Its removal then needs removal votes
 //! from a majority of the voters. Such a vote says that the voter has not heard the suspect for the
-//! removal timeout, and stops renewing its lease. It is not a fencing token.
+//! removal timeout, and stops renewing its lease.
 //!
 //! The *seeds* are the configured voters, and the *coordinator* is their leader.
 
@@ -19,8 +19,8 @@ use crate::seeds::SeedList;
 use crate::view::{Change, Digest, ViewId};
 
 use super::{
-    AccusationId, Asked, Ballot, ChangeRequest, CheckId, ClusterInfo, FenceTarget, Head, Installation,
-    JoinRefusal, Refusal, SuspectRequest,
+    AccusationId, Asked, Ballot, ChangeRequest, CheckId, ClusterInfo, Head, Installation, JoinRefusal,
+    Refusal, RemovalTarget, SuspectRequest,
 };
 
 /// A message of the stream channel.
@@ -42,18 +42,20 @@ pub enum FrameBody {
         /// The suspects.
         requests: Vec<SuspectRequest>,
     },
-    /// Requests a voter's removal votes. It responds `Fenced`, `NotYet` or `Heard` for each
+    /// Requests a voter's removal votes. It responds `RemovalVote`, `NotYet` or `Heard` for each
     /// suspect.
-    Fence {
+    #[strum(serialize = "Fence")]
+    RequestRemovalVote {
         /// The view whose successor is being decided.
         base: ViewId,
         /// Digest of the base view.
         base_digest: Digest,
         /// The suspects to remove.
-        members: Vec<FenceTarget>,
+        members: Vec<RemovalTarget>,
     },
     /// Grants a removal vote, which stays in force until the next view.
-    Fenced {
+    #[strum(serialize = "Fenced")]
+    RemovalVote {
         /// The view in which the vote was requested.
         base: ViewId,
         /// The suspect.

@@ -364,7 +364,7 @@ fn accepting_ones_own_expulsion_isolates_first() {
 //= docs/protocol.md#vw-23
 fn an_empty_change_finishes_a_view() {
     let (mut node, view) = settled(0);
-    let why = UnfinishedReason::Fenced;
+    let why = UnfinishedReason::RemovalVote;
     let unfinished = FrameBody::Request(ChangeRequest::Unfinished { base: view.id(), why });
     node.step(at(1_010), frame(2, 0, &view, 1, unfinished));
     let said = frames(run(&mut node, 1_100));

@@ -32,7 +32,7 @@ pub enum WakeReason {
     /// To close the window in which changes are collected, or to repeat a proposal's requests.
     Proposal,
     /// To vote for a suspect's removal, once it has been silent for long enough.
-    Fence,
+    RemovalVote,
     /// To ask for a view that is missing.
     CatchUp,
     /// To query the seeds, bootstrap a cluster, or give up joining.
@@ -101,7 +101,7 @@ mod tests {
         earliest.note(None, WakeReason::Leaving);
         earliest.note_pair(Some((Timestamp::from_millis(7), WakeReason::Drain)));
         assert_eq!(earliest.get(), Some((Timestamp::from_millis(7), WakeReason::Watch)));
-        earliest.note(at(6), WakeReason::Fence);
-        assert_eq!(earliest.get(), Some((Timestamp::from_millis(6), WakeReason::Fence)));
+        earliest.note(at(6), WakeReason::RemovalVote);
+        assert_eq!(earliest.get(), Some((Timestamp::from_millis(6), WakeReason::RemovalVote)));
     }
 }

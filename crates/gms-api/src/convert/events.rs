@@ -324,7 +324,7 @@ fn evidence(evidence: &evidence::Evidence, names: &Names) -> Evidence {
         connection: evidence.probe.map(word),
         verifiers: verifiers.collect(),
         verdict: word(evidence.verdict),
-        fenced_by: evidence.fenced_by.iter().map(|id| names.of(id)).collect(),
+        fenced_by: evidence.removal_votes.iter().map(|id| names.of(id)).collect(),
         unknown: Unknown::default(),
     }
 }

@@ -24,7 +24,7 @@ impl Removals {
         let cited = change.crashed.iter().flat_map(|Removed { evidence, .. }| {
             let accusers = evidence.accusations.iter().map(|it| &it.by);
             let verifiers = evidence.verifiers.iter().map(|it| &it.by);
-            accusers.chain(verifiers).chain(&evidence.fenced_by).chain([&evidence.checker])
+            accusers.chain(verifiers).chain(&evidence.removal_votes).chain([&evidence.checker])
         });
         Self(Some(Arc::new((change.crashed.clone(), names.subset(cited)))))
     }
@@ -89,7 +89,7 @@ mod tests {
             probe: None,
             verifiers: vec![VerifierReport { by: verifier.id, finding: None }],
             verdict: Verdict::Silent,
-            fenced_by: vec![voter.id],
+            removal_votes: vec![voter.id],
         });
         let expelled = ExpelledMember { member: accuser, reason: "old".into(), by: "a".into() };
         for (expelled, text) in [(vec![], None), (vec![], Some("said")), (vec![expelled], Some("said"))] {

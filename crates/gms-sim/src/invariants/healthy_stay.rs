@@ -21,7 +21,7 @@ use crate::observe::{Look, Observer};
 use super::seats::Seats;
 use super::views::Views;
 
-/// Remembers when each removal began: at the first request for a *fence* (removal vote) in its
+/// Remembers when each removal began: at the first request for a removal vote in its
 /// base, or else when the suspect failed its final check.
 #[derive(Debug, Default)]
 pub(crate) struct HealthyStay {
@@ -79,7 +79,7 @@ impl Observer for HealthyStay {
     fn step(&mut self, look: Look<'_>, _: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
             StepKind::SentFrame { frame, .. } => {
-                if let FrameBody::Fence { base, members, .. } = &frame.body {
+                if let FrameBody::RequestRemovalVote { base, members, .. } = &frame.body {
                     for target in members {
                         let key = (frame.head.cluster, *base, target.member);
                         self.asked.entry(key).or_insert(look.now);

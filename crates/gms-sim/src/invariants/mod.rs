@@ -14,7 +14,7 @@
 //! | p-1, p-2 | `losses` |
 //! | p-3 | `healthy_stay`, `gone_is_gone` |
 //! | p-4 | `one_view_per_number`, `views_go_on`, `majority_decides`, `coordinator_proposes`, `no_ghosts` |
-//! | p-5 | `fences_are_honest`, `fences_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
+//! | p-5 | `removal_votes_are_honest`, `removal_votes_of_this_base`, `isolated_first`, `isolated_soon`, `voters_know` |
 //! | p-6 | `removals_explained` |
 //! | leases, tokens and roles | `one_cluster_acts`, `tokens_grow`, `leases_end`, `roles`, `clients`, `owners`, `priorities`, `schedules`, `schedules_survive`, `jobs` |
 //! | rules of the health monitor | `contact_is_first_hand`, `accusers_can_judge`, `one_check_at_a_time`, `pauses_are_noticed`, `verdicts_follow`, `early_warning` |
@@ -44,8 +44,6 @@ mod contact_is_first_hand;
 mod coordinator_proposes;
 mod each_lineage;
 mod early_warning;
-mod fences_are_honest;
-mod fences_of_this_base;
 mod gone_is_gone;
 mod healthy_stay;
 mod isolated_first;
@@ -66,6 +64,8 @@ mod pauses_are_noticed;
 mod priorities;
 mod progress;
 mod recent;
+mod removal_votes_are_honest;
+mod removal_votes_of_this_base;
 mod removals_explained;
 mod replicas;
 mod roles;
@@ -107,7 +107,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<majority_decides::MajorityDecides>::default(),
         Box::<coordinator_proposes::CoordinatorProposes>::default(),
         Box::<no_ghosts::NoGhosts>::default(),
-        Box::<fences_are_honest::FencesAreHonest>::default(),
+        Box::<removal_votes_are_honest::RemovalVotesAreHonest>::default(),
         Box::<isolated_first::IsolatedFirst>::default(),
         Box::<EachLineage<one_cluster_acts::OneClusterActs>>::default(),
         Box::<EachLineage<tokens_grow::TokensGrow>>::default(),
@@ -135,7 +135,7 @@ pub fn all() -> Vec<Box<dyn Observer>> {
         Box::<last_word::LastWord>::default(),
         Box::<isolated_soon::IsolatedSoon>::default(),
         Box::<voters_know::VotersKnow>::default(),
-        Box::<fences_of_this_base::FencesOfThisBase>::default(),
+        Box::<removal_votes_of_this_base::RemovalVotesOfThisBase>::default(),
         Box::<verdicts_follow::VerdictsFollow>::default(),
         Box::<leavers_leave_last::LeaversLeaveLast>::default(),
         Box::<contact_is_first_hand::ContactIsFirstHand>::default(),
@@ -161,7 +161,7 @@ pub(crate) fn with_own_joins() -> Vec<Box<dyn Observer>> {
         Box::<majority_decides::MajorityDecides>::default(),
         Box::<coordinator_proposes::CoordinatorProposes>::default(),
         Box::<no_ghosts::NoGhosts>::default(),
-        Box::<fences_are_honest::FencesAreHonest>::default(),
+        Box::<removal_votes_are_honest::RemovalVotesAreHonest>::default(),
         Box::<one_cluster_acts::OneClusterActs>::default(),
         Box::<EachLineage<roles::OneOwner>>::default(),
         Box::<leases_end::LeasesEnd>::default(),

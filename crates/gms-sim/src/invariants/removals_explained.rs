@@ -4,7 +4,7 @@
 //! The evidence names the *checker*, the member that ran the last test of the suspect, and its
 //! verdict:
 //!
-//! - `silent` needs 1.25 member timeouts of silence. It also needs *fences* (removal votes) from a
+//! - `silent` needs 1.25 member timeouts of silence. It also needs removal votes from a
 //!   majority of the voters in the *base*, the member list before the removal.
 //! - `gone` needs proof that the process has ended. Either the checker and a second member were
 //!   refused a connection, or the process at that address is no longer this member.
@@ -49,7 +49,7 @@ impl RemovalsExplained {
         if evidence.silent_for < needed {
             return Err(format!("the checker had not heard it for {:?} only", evidence.silent_for));
         }
-        let granted = |id: &MemberId| id != subject && evidence.fenced_by.contains(id);
+        let granted = |id: &MemberId| id != subject && evidence.removal_votes.contains(id);
         // Count the votes (seats) for the removal.
         let seats = Seats::of(base, granted);
         if seats.are_majority() { Ok(()) } else { Err(format!("{seats} voted for it")) }
@@ -133,7 +133,9 @@ mod tests {
         assert!(why(gone).contains("the verifiers []"));
         assert!(why(evidence(&world, Verdict::Alive)).contains("the verdict is alive"));
         assert!(why(Evidence { silent_for: T, ..silent.clone() }).contains("for 1s only"));
-        assert!(why(Evidence { fenced_by: vec![id(&world, 0)], ..silent.clone() }).contains("voted for it"));
+        assert!(
+            why(Evidence { removal_votes: vec![id(&world, 0)], ..silent.clone() }).contains("voted for it")
+        );
         assert!(why(Evidence { checker: id(&world, 3), ..silent }).contains("nobody else checked it"));
     }
 }

@@ -41,10 +41,10 @@ pub(super) fn id(world: &World, process: usize) -> MemberId {
 }
 
 /// The reasons for removing the last process, as the first found them by probing it. For the
-/// verdict `Silent`, all others have voted for the removal (`fenced_by`).
+/// verdict `Silent`, all others have voted for the removal.
 pub(super) fn evidence(world: &World, verdict: Verdict) -> Evidence {
     let last = world.processes().len() - 1;
-    let fenced_by =
+    let removal_votes =
         if verdict == Verdict::Silent { (0..last).map(|p| id(world, p)).collect() } else { Vec::new() };
     Evidence {
         checker: id(world, 0),
@@ -57,7 +57,7 @@ pub(super) fn evidence(world: &World, verdict: Verdict) -> Evidence {
         probe: None,
         verifiers: Vec::new(),
         verdict,
-        fenced_by,
+        removal_votes,
     }
 }
 

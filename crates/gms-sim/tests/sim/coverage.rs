@@ -81,7 +81,7 @@ fn heavy_loss_is_reported_as_an_exemption() {
 fn large_clusters_are_checked_like_small_ones() {
     let outcome =
         run(scenario(132, 20, vec![at(0, Fault::Crash { host: 7 }), at(13, Fault::Down { host: 70 })]));
-    // These invariants track each pair of members. A *fence* is a vote to remove a silent member.
+    // These invariants track each pair of members.
     let by_pairs = ["no healthy member is removed", "fences are honest", "contact is first-hand and new"];
     assert_checked(&outcome, &by_pairs);
     assert_checked(&outcome, &[AT_ONCE, IN_TIME]);

@@ -98,7 +98,7 @@ fn a_removal_for_silence_carries_its_evidence() {
     let removed = events(1).into_iter().find_map(crashed).expect("one was removed");
     let evidence = removed.evidence;
     assert_eq!((removed.member.name.as_str(), evidence.verdict), ("m3", Verdict::Silent));
-    assert!(evidence.silent_for >= T * 5 / 4 && evidence.fenced_by.len() >= 3, "{evidence:?}");
+    assert!(evidence.silent_for >= T * 5 / 4 && evidence.removal_votes.len() >= 3, "{evidence:?}");
 }
 
 #[test]

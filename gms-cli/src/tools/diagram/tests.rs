@@ -148,16 +148,16 @@ fn a_picture_shows_each_row_once_and_escapes_names() {
 #[test]
 fn answers_of_many_to_one_share_a_row_and_an_answer_never_stands_above_its_question() {
     let (mut a, mut b, mut c) = (Tracer::new("a"), Tracer::new("b"), Tracer::new("c"));
-    let fence = r#","members":["d"]"#;
-    let fenced = r#","member":"d""#;
-    a.message(1, "sent", "Fence", "b", 1, fence);
-    a.message(1, "sent", "Fence", "c", 1, fence);
-    b.message(1, "received", "Fence", "a", 1, fence);
-    c.message(2, "received", "Fence", "a", 1, fence);
-    b.message(2, "sent", "Fenced", "a", 1, fenced);
-    c.message(3, "sent", "Fenced", "a", 1, fenced);
-    a.message(4, "received", "Fenced", "b", 1, fenced);
-    a.message(5, "received", "Fenced", "c", 1, fenced);
+    let request = r#","members":["d"]"#;
+    let vote = r#","member":"d""#;
+    a.message(1, "sent", "Fence", "b", 1, request);
+    a.message(1, "sent", "Fence", "c", 1, request);
+    b.message(1, "received", "Fence", "a", 1, request);
+    c.message(2, "received", "Fence", "a", 1, request);
+    b.message(2, "sent", "Fenced", "a", 1, vote);
+    c.message(3, "sent", "Fenced", "a", 1, vote);
+    a.message(4, "received", "Fenced", "b", 1, vote);
+    a.message(5, "received", "Fenced", "c", 1, vote);
     let expected = "          ms    a      b      c
       +1.000    o------>------>    Fence(d)
       +2.000    <------o------o    Fenced(d)

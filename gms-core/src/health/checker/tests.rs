@@ -272,7 +272,7 @@ fn the_evidence_tells_the_whole_chain() {
     let findings: Vec<_> = evidence.verifiers.iter().map(|v| (v.by, v.finding)).collect();
     assert_eq!(findings, [(id(1), None), (id(4), Some(Finding::Silent))]);
     assert_eq!(evidence.verdict, Verdict::Silent);
-    assert!(evidence.fenced_by.is_empty());
+    assert!(evidence.removal_votes.is_empty());
 }
 
 #[test]

@@ -160,7 +160,7 @@ impl QueuedJoiner {
             probe: Some(ProbeOutcome::Other(self.member.id)),
             verifiers: Vec::new(),
             verdict: Verdict::Gone,
-            fenced_by: Vec::new(),
+            removal_votes: Vec::new(),
         };
         Some(Crashed { member: old, evidence: Arc::new(evidence) })
     }

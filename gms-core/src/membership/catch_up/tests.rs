@@ -102,7 +102,7 @@ fn neighbours_are_asked_for_large_views() {
 fn a_question_that_overtook_its_view_waits_for_it() {
     let (facts, mut catch_up, _) = test();
     let (base, base_digest) = (facts.view.id(), facts.view.digest());
-    let vote_request = |base| FrameBody::Fence { base, base_digest, members: Vec::new() };
+    let vote_request = |base| FrameBody::RequestRemovalVote { base, base_digest, members: Vec::new() };
     let before = ViewId(base.0 - 1);
     for (from, base) in [(2, before), (2, base), (2, base.next()), (9, base)] {
         catch_up.keep_if_early(before, id(from), &vote_request(base));

@@ -219,14 +219,14 @@ fn flaws_of_removal_votes_are_found() {
 fn faults_planted_in_the_machines_of_removal_votes_are_found() {
     use crate::planted::Planted;
     let faults: [&[Planted]; 3] =
-        [&[Planted::EchoNotWaitedFor], &[Planted::NoFences], &[Planted::SuspectVotes]];
+        [&[Planted::EchoNotWaitedFor], &[Planted::NoRemovalVotes], &[Planted::SuspectVotes]];
     for planted in faults {
         let mut model = one_view(0, 2, 1);
         model.setting.planted = planted;
         breaks(&format!("removal votes, {planted:?}"), model, WARNED);
     }
     let mut model = seat_passes(Bound { ticks: 1, datagrams: 1 });
-    model.setting.planted = &[Planted::NewcomersFence];
+    model.setting.planted = &[Planted::NewcomersVoteForRemoval];
     breaks("removal votes of newcomers", model, WARNED);
 }
 

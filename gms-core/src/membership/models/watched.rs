@@ -196,7 +196,7 @@ impl World {
         let now = at(self.tick);
         let base = self.peers[setting.proposer].view;
         let victim = id(numbered(setting.victim));
-        let targets = [FenceTarget { member: victim, check: CHECK, age: Duration::ZERO }];
+        let targets = [RemovalTarget { member: victim, check: CHECK, age: Duration::ZERO }];
         let facts = self.peers[setting.proposer].facts(setting, setting.proposer, now);
         self.vote_requests.sync(&facts, &targets, &mut Outbox::default());
         let peer = Arc::make_mut(&mut self.peers[who]);
@@ -207,11 +207,16 @@ impl World {
         }
         let mut out = Outbox::default();
         let facts = peer.facts(setting, who, now);
-        peer.removal_votes.handle_vote_request(&facts, id(numbered(setting.proposer)), &targets, &mut out);
+        peer.removal_votes.handle_request_removal_vote(
+            &facts,
+            id(numbered(setting.proposer)),
+            &targets,
+            &mut out,
+        );
         for action in out.drain() {
-            if let Action::Frame { body: FrameBody::Fenced { member, check, .. }, .. } = action {
+            if let Action::Frame { body: FrameBody::RemovalVote { member, check, .. }, .. } = action {
                 for by in setting.others().filter(|by| *by == who || setting.flaw == Flaw::OneGrant) {
-                    self.vote_requests.handle_vote_granted(id(numbered(by)), &member, check);
+                    self.vote_requests.handle_removal_vote(id(numbered(by)), &member, check);
                 }
             }
         }

@@ -56,11 +56,11 @@ impl Fixture {
         let silent = self.verdicts.iter().filter(|(_, verdict)| verdict.evidence.verdict != Verdict::Gone);
         let age = self.facts.now.since(at(1_000));
         let silent: Vec<_> =
-            silent.map(|(member, _)| FenceTarget { member: *member, check: CHECK, age }).collect();
+            silent.map(|(member, _)| RemovalTarget { member: *member, check: CHECK, age }).collect();
         self.removal_votes.sync(&self.facts, &silent, &mut Outbox::default());
         granters
             .iter()
-            .for_each(|granter| self.removal_votes.handle_vote_granted(id(*granter), &id(n), CHECK));
+            .for_each(|granter| self.removal_votes.handle_removal_vote(id(*granter), &id(n), CHECK));
     }
 
     fn ask(&mut self, request: ChangeRequest) {
@@ -191,7 +191,7 @@ fn a_prompt_change_also_removes_members_that_were_voted_out() {
 fn empty_changes_lift_removal_votes_and_finish_views() {
     let mut finish = Fixture::new();
     let base = finish.facts.view.id();
-    finish.ask(ChangeRequest::Unfinished { base, why: UnfinishedReason::Fenced });
+    finish.ask(ChangeRequest::Unfinished { base, why: UnfinishedReason::RemovalVote });
     assert_eq!(finish.plan(), Plan::Ready(finish.empty()));
     let mut lift = Fixture::new();
     lift.condemn(4, Verdict::Silent);
@@ -262,7 +262,7 @@ fn needed_members_make_no_empty_views() {
     test.ask(ChangeRequest::Remove(expelled(1)));
     assert_eq!(test.plan(), Plan::Nothing);
     let base = test.facts.view.id();
-    test.ask(ChangeRequest::Unfinished { base, why: UnfinishedReason::Fenced });
+    test.ask(ChangeRequest::Unfinished { base, why: UnfinishedReason::RemovalVote });
     assert_eq!(test.plan(), Plan::Ready(test.empty()));
 }
 

@@ -10,8 +10,8 @@ fn view() -> View {
 }
 
 /// What is wanted at 3250 ms because of a final check that began at 2000 ms.
-fn silent(n: u8) -> FenceTarget {
-    FenceTarget { member: id(n), check: CHECK, age: Duration::from_millis(1_250) }
+fn silent(n: u8) -> RemovalTarget {
+    RemovalTarget { member: id(n), check: CHECK, age: Duration::from_millis(1_250) }
 }
 
 /// m0 of seven, 1250 ms after the final checks of `suspects` began, has asked for their removal votes.
@@ -19,15 +19,15 @@ fn asking(suspects: &[u8]) -> (Facts, RemovalVoteRequests, Outbox) {
     let mut facts = Facts::of(view(), 0);
     let mut requests = RemovalVoteRequests::default();
     let mut out = Outbox::default();
-    let silents: Vec<FenceTarget> = suspects.iter().map(|n| silent(*n)).collect();
+    let silents: Vec<RemovalTarget> = suspects.iter().map(|n| silent(*n)).collect();
     requests.sync(facts.at(3_250), &silents, &mut out);
     (facts, requests, out)
 }
 
 fn vote_request(view: &View, suspects: &[u8], age: u64) -> FrameBody {
-    let target = |n: &u8| FenceTarget { member: id(*n), check: CHECK, age: Duration::from_millis(age) };
+    let target = |n: &u8| RemovalTarget { member: id(*n), check: CHECK, age: Duration::from_millis(age) };
     let members = suspects.iter().map(target).collect();
-    FrameBody::Fence { base: view.id(), base_digest: view.digest(), members }
+    FrameBody::RequestRemovalVote { base: view.id(), base_digest: view.digest(), members }
 }
 
 fn state(requests: &RemovalVoteRequests, facts: &Facts) -> RemovalVoteState {
@@ -67,7 +67,7 @@ fn a_sick_member_votes_on_the_others() {
     assert_eq!(frames(&mut out), expected);
     assert_eq!(state(&requests, &facts), RemovalVoteState::Pending(at(3_300)));
     for granter in [0, 1, 3] {
-        requests.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
+        requests.handle_removal_vote(id(granter), &id(SUSPECT), CHECK);
     }
     assert_eq!(state(&requests, &facts), RemovalVoteState::Ready);
 }
@@ -93,8 +93,8 @@ fn hopeless_removal_votes_are_not_asked_for() {
 fn missing_removal_votes_are_asked_for_again() {
     let (mut facts, mut requests, mut out) = asking(&[SUSPECT]);
     frames(&mut out);
-    requests.handle_vote_granted(id(0), &id(SUSPECT), CHECK);
-    requests.handle_vote_granted(id(2), &id(SUSPECT), CHECK);
+    requests.handle_removal_vote(id(0), &id(SUSPECT), CHECK);
+    requests.handle_removal_vote(id(2), &id(SUSPECT), CHECK);
     assert_eq!(requests.poll_timeout(), Some(at(3_450)));
     requests.handle_timeout(facts.at(3_449), &mut out);
     assert_eq!(frames(&mut out), []);
@@ -109,11 +109,11 @@ fn a_removal_needs_a_majority_without_the_suspect() {
     let (facts, mut requests, _) = asking(&[SUSPECT]);
     // Grants of the suspect and of a member without a seat do not count.
     for granter in [0, 1, SUSPECT, 5] {
-        requests.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
-        requests.handle_vote_granted(id(granter), &id(SUSPECT), CHECK);
+        requests.handle_removal_vote(id(granter), &id(SUSPECT), CHECK);
+        requests.handle_removal_vote(id(granter), &id(SUSPECT), CHECK);
         assert_ne!(state(&requests, &facts), RemovalVoteState::Ready);
     }
-    requests.handle_vote_granted(id(2), &id(SUSPECT), CHECK);
+    requests.handle_removal_vote(id(2), &id(SUSPECT), CHECK);
     assert_eq!(state(&requests, &facts), RemovalVoteState::Ready);
     assert_eq!(requests.granted_by(&id(SUSPECT)), [id(0), id(1), id(SUSPECT), id(5), id(2)]);
 }
@@ -123,7 +123,7 @@ fn a_removal_needs_a_majority_without_the_suspect() {
 fn a_grant_for_another_check_is_none() {
     let (facts, mut requests, _) = asking(&[SUSPECT]);
     for granter in 0..4 {
-        requests.handle_vote_granted(id(granter), &id(SUSPECT), CheckId(8));
+        requests.handle_removal_vote(id(granter), &id(SUSPECT), CheckId(8));
     }
     assert_ne!(state(&requests, &facts), RemovalVoteState::Ready);
 }
@@ -165,7 +165,7 @@ fn only_voters_are_asked_for_removal_votes() {
     assert_eq!(frames(&mut out), to_each(&[0, 1, 2, 3, 4], &vote_request(&facts.view, &[6], 1_250)));
     for granter in [1, 2, 3] {
         assert_ne!(requests.state(&facts, &id(6)), RemovalVoteState::Ready);
-        requests.handle_vote_granted(id(granter), &id(6), CHECK);
+        requests.handle_removal_vote(id(granter), &id(6), CHECK);
     }
     assert_eq!(requests.state(&facts, &id(6)), RemovalVoteState::Ready);
 }

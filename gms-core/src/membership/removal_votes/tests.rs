@@ -19,8 +19,8 @@ fn test() -> Fixture {
 
 impl Fixture {
     fn ask(&mut self, now: u64, age: u64) -> Vec<FrameBody> {
-        let target = FenceTarget { member: id(SUSPECT), check: CHECK, age: Duration::from_millis(age) };
-        self.votes.handle_vote_request(self.facts.at(now), id(ASKER), &[target], &mut self.out);
+        let target = RemovalTarget { member: id(SUSPECT), check: CHECK, age: Duration::from_millis(age) };
+        self.votes.handle_request_removal_vote(self.facts.at(now), id(ASKER), &[target], &mut self.out);
         self.answers()
     }
 
@@ -52,7 +52,7 @@ impl Fixture {
 }
 
 fn granted(test: &Fixture) -> FrameBody {
-    FrameBody::Fenced { base: test.facts.view.id(), member: id(SUSPECT), check: CHECK }
+    FrameBody::RemovalVote { base: test.facts.view.id(), member: id(SUSPECT), check: CHECK }
 }
 
 fn not_yet(test: &Fixture, left: u64) -> FrameBody {
@@ -156,8 +156,8 @@ fn a_newer_view_lifts_all_removal_votes() {
 #[test]
 fn the_accused_itself_says_that_it_is_heard() {
     let mut test = test();
-    let target = FenceTarget { member: id(ME), check: CHECK, age: Duration::ZERO };
-    test.votes.handle_vote_request(test.facts.at(9), id(ASKER), &[target], &mut test.out);
+    let target = RemovalTarget { member: id(ME), check: CHECK, age: Duration::ZERO };
+    test.votes.handle_request_removal_vote(test.facts.at(9), id(ASKER), &[target], &mut test.out);
     let expected = FrameBody::Heard { base: test.facts.view.id(), member: id(ME), check: CHECK };
     assert_eq!(test.answers(), [expected]);
 }

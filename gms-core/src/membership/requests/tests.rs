@@ -143,7 +143,7 @@ fn the_queue_forgets_what_a_view_answered() {
         queue.add(&facts, leave(2));
         queue.add(&facts, remove(3, "test"));
         queue.add(&facts, ChangeRequest::Update(record(4, now)));
-        queue.add(&facts, ChangeRequest::Unfinished { base, why: UnfinishedReason::Fenced });
+        queue.add(&facts, ChangeRequest::Unfinished { base, why: UnfinishedReason::RemovalVote });
     }
     assert_eq!(queue.leavers().collect::<Vec<_>>(), [id(1), id(2)]);
     assert_eq!(queue.removals().map(|e| e.member).collect::<Vec<_>>(), [id(3)]);
@@ -168,7 +168,7 @@ fn undone_work_keeps_its_age() {
     let mut facts = Facts::of(view_of(4), 0);
     let mut queue = OpenRequests::default();
     let base = facts.view.id();
-    queue.add(facts.at(100), ChangeRequest::Unfinished { base, why: UnfinishedReason::Fenced });
+    queue.add(facts.at(100), ChangeRequest::Unfinished { base, why: UnfinishedReason::RemovalVote });
     queue.add(facts.at(200), leave(2));
     assert_eq!(queue.oldest(), Some(at(100)));
     let mut next = without(&facts, &[], 0);

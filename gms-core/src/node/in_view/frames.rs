@@ -5,8 +5,8 @@
 //!
 //! - `RequestPromise` and `Promised` are phase 1, and `RequestAccept` and `Accepted` are phase 2.
 //! - `Install` carries the decision.
-//! - `Fence` requests a vote to remove a silent member. `Fenced` grants it, `NotYet` defers it, and
-//!   `Heard` says that the member is alive.
+//! - `RequestRemovalVote` requests a vote to remove a silent member. `RemovalVote` grants it,
+//!   `NotYet` defers it, and `Heard` says that the member is alive.
 //!
 //! A view has one *record* for each member.
 
@@ -100,14 +100,19 @@ impl InView {
                 let flags = self.facts.contacts.get(&from).map_or_default(|r| r.flags());
                 self.health.handle_suspect_members(&self.facts, from, flags, accusation, &requests, out);
             }
-            FrameBody::Fence { base, base_digest, members } => {
+            FrameBody::RequestRemovalVote { base, base_digest, members } => {
                 let is_base = self.check_base(from, base, base_digest, out);
                 if is_base && self.facts.view.is_voter(&self.facts.me.id) {
-                    self.agreement.removal_votes.handle_vote_request(&self.facts, from, &members, out);
+                    self.agreement.removal_votes.handle_request_removal_vote(
+                        &self.facts,
+                        from,
+                        &members,
+                        out,
+                    );
                 }
             }
-            FrameBody::Fenced { base, member, check } if base == installed => {
-                self.agreement.removal_vote_requests.handle_vote_granted(from, &member, check);
+            FrameBody::RemovalVote { base, member, check } if base == installed => {
+                self.agreement.removal_vote_requests.handle_removal_vote(from, &member, check);
             }
             FrameBody::NotYet { base, member, check, left } if base == installed => {
                 let vote_request = (&member, check);

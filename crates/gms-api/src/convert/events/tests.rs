@@ -60,7 +60,7 @@ fn views() -> (View, View, Arc<Evidence>) {
         probe: Some(ProbeOutcome::TimedOut),
         verifiers: vec![VerifierReport { by: id(2), finding: Some(Finding::Silent) }],
         verdict: Verdict::Silent,
-        fenced_by: vec![id(1), id(2)],
+        removal_votes: vec![id(1), id(2)],
     });
     let mut crash = Change::empty(&before, id(1));
     crash.crashed = vec![Crashed { member: id(3), evidence: Arc::clone(&evidence) }];

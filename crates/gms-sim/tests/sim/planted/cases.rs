@@ -135,7 +135,7 @@ const FOLLOWS: &str = "a verdict follows from what was found";
 const ONE_VIEW: &str = "no number names two views";
 /// A silent member stops acting for the cluster before the others remove it.
 const ISOLATED: &str = "the lease ends before the removal";
-/// A vote to remove a member (a fence) waits until the voter's acks extend its lease no more.
+/// A vote to remove a member waits until the voter's acks extend its lease no more.
 const HONEST: &str = "fences are honest";
 /// Each view needs the votes of a majority in the view before it (its base).
 const MAJORITY: &str = "only a majority of the base decides";
@@ -183,7 +183,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[OneVoteDecides], of!(stays_behind_with_friends), 12, MAJORITY),
     case(&[LeaversLetGoEarly], of!(leavers_kept_it_connected), 8, "who leaves is let go by a majority"),
     case(&[BehindForEver, UnfinishedUnsaid], of!(stays_behind_with_friends), 8, PROGRESS),
-    case(&[NoFences], of!(stays_behind_with_friends), 8, EVIDENCE),
+    case(&[NoRemovalVotes], of!(stays_behind_with_friends), 8, EVIDENCE),
     case(&[SuspectVotes], of!(stays_behind_with_friends), 8, EVIDENCE),
     case(&[AcceptedIgnored], of!(parted_between_vote_and_view), 60, ONE_VIEW),
     case(&[HalfIsMajority], of!(even_split), 8, MAJORITY),
@@ -191,12 +191,12 @@ pub(crate) static CASES: &[Case] = &[
     case(&[OtherAcceptedCounts], of!(expelled_among_laggards), 60, SOON),
     case(&[VictimStaysConnected], of!(buried_and_asked), 40, "who votes itself out is isolated"),
     case(&[ExcludedGoesOn], of!(parted_between_vote_and_view), 8, "nobody speaks after its end"),
-    case(&[FenceBeforeR], of!(stays_behind_with_friends), 8, HONEST),
+    case(&[RemovalVoteBeforeR], of!(stays_behind_with_friends), 8, HONEST),
     case(&[EchoNotWaitedFor], of!(stays_behind_with_friends), 8, HONEST),
     case(&[NoHold], DEAF, 8, "who hears nobody is out in time"),
-    case(&[FenceTakenBack], MIXED, 200, HONEST),
+    case(&[RemovalVoteTakenBack], MIXED, 200, HONEST),
     case(&[EchoAfterGrant], of!(parted_between_vote_and_view), 8, HONEST),
-    case(&[FencesOutliveBase], of!(views_change_while_votes_come), 12, "fences count in their base"),
+    case(&[RemovalVotesOutliveBase], of!(views_change_while_votes_come), 12, "fences count in their base"),
     case(&[OneLookIsEnough], CLOSED, 8, "a closed port removes nobody"),
     case(&[StoppedClockUnnoticed], of!(a_machine_is_moved), 8, ISOLATED),
     // Replacing a cluster or its leader. A new cluster first waits (rests) until old leases end.
@@ -273,7 +273,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[SlowLookupsSeemFresh], replicas!("a-lookup-takes-long"), 4, ONE_ACTS),
     case(&[RollCallSkipsSilent], replicas!("newcomers-are-cut-off"), 4, ONE_ACTS),
     case(&[StoredListSkipsRollCall], replicas!("old-directories-return"), 4, ONE_ACTS),
-    case(&[NewcomersFence], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
+    case(&[NewcomersVoteForRemoval], replicas!("new-voters-never-heard-it"), 4, ISOLATED),
     case(&[NewerEchoesCount], replicas!("former-voters-still-echo"), 12, ISOLATED),
     case(&[SeatsAreSwapped], replicas!("old-voters-miss-the-result"), 4, ISOLATED),
     case(&[StampBeforeToken], REPLICAS, 2_000, TOKENS),

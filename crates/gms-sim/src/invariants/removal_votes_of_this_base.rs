@@ -1,6 +1,6 @@
 //! Invariant: votes to remove a silent member are not reused after the member list has changed.
 //!
-//! With such a vote, a *fence*, a voter promises to stop renewing the member's lease. The promise
+//! With such a vote, a voter promises to stop renewing the member's lease. The promise
 //! holds only for the current version of the list, the proposal's *base* (vw-21 in
 //! `docs/protocol.md`). So older votes could remove a member whose lease is valid again.
 
@@ -16,23 +16,22 @@ use crate::observe::{Look, Observer};
 
 use super::recent::Recent;
 
-/// Records the fences by cluster, base, suspect and voter. The member that checked the suspect
-/// votes without a message, so its fence is assumed.
+/// Records the removal votes by cluster, base, suspect and voter. The member that checked the
+/// suspect votes without a message, so its removal vote is assumed.
 #[derive(Debug, Default)]
-pub(crate) struct FencesOfThisBase {
+pub(crate) struct RemovalVotesOfThisBase {
     granted: Recent<(ClusterTag, ViewId, MemberId, MemberId)>,
     tally: Tally,
 }
 
-impl FencesOfThisBase {
+impl RemovalVotesOfThisBase {
     fn proposed(&mut self, look: Look<'_>, cluster: ClusterTag, change: &Change) -> Result<(), String> {
         let name = |id: &MemberId| look.process_of(id).map(|index| &look.processes[index].member().name);
         for removed in change.crashed.iter().filter(|c| c.evidence.verdict == Verdict::Silent) {
             self.tally.check();
             let subject = removed.member;
-            // Each removal lists its voters (`fenced_by`) and the member that probed the suspect
-            // (`checker`).
-            let voters = removed.evidence.fenced_by.iter().filter(|id| **id != removed.evidence.checker);
+            // Each removal lists its voters and the member that probed the suspect (`checker`).
+            let voters = removed.evidence.removal_votes.iter().filter(|id| **id != removed.evidence.checker);
             let mut missing =
                 voters.filter(|id| !self.granted.contains_key(&(cluster, change.base, subject, **id)));
             if let Some(missing) = missing.next() {
@@ -44,14 +43,14 @@ impl FencesOfThisBase {
     }
 }
 
-impl Observer for FencesOfThisBase {
+impl Observer for RemovalVotesOfThisBase {
     reported_as!("fences count in their base");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
         let cluster = frame.head.cluster;
         match &frame.body {
-            FrameBody::Fenced { base, member, .. } => {
+            FrameBody::RemovalVote { base, member, .. } => {
                 self.granted.note((cluster, *base, *member, look.processes[by].member().id), ());
                 Ok(())
             }
@@ -72,7 +71,7 @@ mod tests {
         let base = view(&world);
         let change = removal(&world, evidence(&world, Verdict::Silent));
         let cluster = base.cluster().tag();
-        let mut observer = FencesOfThisBase::default();
+        let mut observer = RemovalVotesOfThisBase::default();
         assert_breaks(observer.proposed(world.look(), cluster, &change), "is said to have voted");
         for voter in 1..3 {
             observer.granted.note((cluster, base.id(), id(&world, 3), id(&world, voter)), ());

@@ -2,7 +2,7 @@
 //! member's lease.
 //!
 //! A member that is cut off keeps acting until its lease ends, and the voters' acks (*echoes*)
-//! renew that lease. So a vote to remove it, a *fence*, binds the voter for as long as the member
+//! renew that lease. So a vote to remove it binds the voter for as long as the member
 //! list (view) stays the same. With R as 1.25 member timeouts, the rules are (vw-20, vw-21):
 //!
 //! - The voter has not heard the suspect for R.
@@ -32,13 +32,13 @@ const ROUNDING: Duration = Duration::from_micros(1);
 
 /// Follows what members echo and grant, by their own clocks.
 #[derive(Debug, Default)]
-pub(crate) struct FencesAreHonest {
+pub(crate) struct RemovalVotesAreHonest {
     /// By voter and suspect: when the voter read the newest datagram that it has echoed.
     echoed: BTreeMap<(usize, usize), Timestamp>,
-    /// The fences granted, by view, voter and suspect.
+    /// The removal votes granted, by view, voter and suspect.
     granted: Recent<(ClusterTag, ViewId, usize, MemberId)>,
-    /// The requests for fences. A proposer grants its own without a message, so the time of that
-    /// grant is unknown.
+    /// The requests for removal votes. A proposer grants its own without a message, so the time of
+    /// that grant is unknown.
     asked: Recent<(ClusterTag, ViewId, usize, MemberId)>,
     /// The members that have probed a suspect and found it silent, each with that suspect. Such a
     /// result carries over into later views.
@@ -46,8 +46,8 @@ pub(crate) struct FencesAreHonest {
     tally: Tally,
 }
 
-impl FencesAreHonest {
-    /// Records the echo in a header that `by` sends. Fails if `by` has fenced the recipient.
+impl RemovalVotesAreHonest {
+    /// Records the echo in a header that `by` sends. Fails if `by` has voted to remove the recipient.
     fn said(&mut self, look: Look<'_>, by: usize, head: &Head) -> Result<(), String> {
         let (Some(echo), Some(to)) = (head.echo, look.truth.process_of_short(head.recipient)) else {
             return Ok(());
@@ -67,7 +67,7 @@ impl FencesAreHonest {
         Ok(())
     }
 
-    /// Checks a fence when `by` first grants it.
+    /// Checks a removal vote when `by` first grants it.
     fn granted(
         &mut self,
         look: Look<'_>,
@@ -103,7 +103,7 @@ impl FencesAreHonest {
     }
 }
 
-impl Observer for FencesAreHonest {
+impl Observer for RemovalVotesAreHonest {
     reported_as!("fences are honest");
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
@@ -133,10 +133,10 @@ impl Observer for FencesAreHonest {
             StepKind::SentFrame { frame, .. } => {
                 let cluster = frame.head.cluster;
                 match &frame.body {
-                    FrameBody::Fenced { base, member, .. } => {
+                    FrameBody::RemovalVote { base, member, .. } => {
                         self.granted(look, by, (cluster, *base, *member))?
                     }
-                    FrameBody::Fence { base, members, .. } => {
+                    FrameBody::RequestRemovalVote { base, members, .. } => {
                         for target in members {
                             self.asked.note((cluster, *base, by, target.member), ());
                         }
@@ -175,10 +175,10 @@ mod tests {
         let mut world = formed(3);
         let base = view(&world);
         let vote = (base.cluster().tag(), base.id(), id(&world, 2));
-        assert_breaks(FencesAreHonest::default().granted(world.look(), 1, vote), "to remove m2, heard");
+        assert_breaks(RemovalVotesAreHonest::default().granted(world.look(), 1, vote), "to remove m2, heard");
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 13 / 10);
-        assert_eq!(FencesAreHonest::default().granted(world.look(), 1, vote), Ok(()));
+        assert_eq!(RemovalVotesAreHonest::default().granted(world.look(), 1, vote), Ok(()));
     }
 
     #[test]
@@ -189,10 +189,10 @@ mod tests {
         let echo = head(base.cluster().tag(), base.id(), id(&world, 2).short());
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 13 / 10);
-        let mut observer = FencesAreHonest::default();
+        let mut observer = RemovalVotesAreHonest::default();
         observer.said(world.look(), 1, &echo).unwrap();
         assert_breaks(observer.granted(world.look(), 1, vote), "had echoed what was");
-        let mut observer = FencesAreHonest::default();
+        let mut observer = RemovalVotesAreHonest::default();
         observer.granted(world.look(), 1, vote).unwrap();
         assert_breaks(observer.said(world.look(), 1, &echo), "it had voted");
     }
