@@ -38,7 +38,9 @@ pub enum Reason {
     SilentBesideAnother,
     /// The suspect is silent, and is the coordinator (the leader) or ahead of the checker in the
     /// line to succeed it.
-    InOffice,
+    #[serde(rename = "InOffice")]
+    #[strum(serialize = "in_office")]
+    InSuccession,
     /// A fresh connection to its address was refused, and the accuser has no proof of death.
     Refused,
     /// The accuser's watch connection proved that the process has died, and the next connection
@@ -60,7 +62,7 @@ impl fmt::Display for Reason {
             Self::Replaced => "another process answered at its address",
             Self::Requested => "requested",
             Self::SilentBesideAnother => "silent while another was checked",
-            Self::InOffice => "silent while coordinator or next in line",
+            Self::InSuccession => "silent while coordinator or next in line",
             Self::Refused => "its address refused a connection",
             Self::Disconnected => "its connection broke, and its address refused the next",
         })

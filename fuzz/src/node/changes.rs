@@ -257,7 +257,7 @@ pub fn reason(stage: &mut Stage<'_>) -> Reason {
         Reason::Replaced,
         Reason::Requested,
         Reason::SilentBesideAnother,
-        Reason::InOffice,
+        Reason::InSuccession,
     ])
 }
 

@@ -174,7 +174,7 @@ impl Health {
     /// There is one exception. A voter that votes to remove a member stops acking it until the next
     /// view. If the coordinator dies before that view, the survivors may all stay isolated although
     /// they hear each other. So an isolated checker that still hears a majority also checks its
-    /// predecessors in the succession (`Reason::InOffice`).
+    /// predecessors in the succession (`Reason::InSuccession`).
     fn candidates(&self, facts: &Facts) -> Vec<(MemberId, Reason)> {
         let before_me: Vec<MemberId> =
             facts.view.voters().map(|m| m.id).take_while(|id| !facts.is_me(id)).collect();
@@ -190,7 +190,7 @@ impl Health {
                 && self.is_check_due(facts, &id)
             {
                 let precedes_me = before_me.contains(&id);
-                found.push((id, if precedes_me { Reason::InOffice } else { Reason::Silent }));
+                found.push((id, if precedes_me { Reason::InSuccession } else { Reason::Silent }));
             } else if self.is_silent_for_short(facts, &id) && !self.peers.is_doubtful(&id) && !facts.isolated
             {
                 quiet.push((id, Reason::SilentBesideAnother));

@@ -147,7 +147,10 @@ fn every_event_has_the_documented_name_and_fields() {
             },
             "event me member by reason silent_for_ms",
         ),
-        (Event::FinalCheckStarted { member: subject(), reason: Reason::InOffice }, "event me member reason"),
+        (
+            Event::FinalCheckStarted { member: subject(), reason: Reason::InSuccession },
+            "event me member reason",
+        ),
         (
             Event::FinalCheckPassed { member: subject(), evidence: evidence.clone() },
             "event me member verdict evidence",
