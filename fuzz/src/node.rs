@@ -8,7 +8,7 @@ mod cast;
 mod changes;
 mod datagrams;
 mod frames;
-mod heads;
+mod headers;
 mod judge;
 mod stage;
 
@@ -157,7 +157,7 @@ fn perform(stage: &mut Stage<'_>) {
             let span = span(stage);
             stage.pass(span);
         }
-        Operation::Beat => heads::beat(stage),
+        Operation::Beat => headers::beat(stage),
         Operation::Answer => answers::answer(stage),
         Operation::Datagram => datagrams::deliver(stage),
         Operation::Frame => frames::deliver(stage, false),

@@ -8,7 +8,7 @@ use gms_core::protocol::codec;
 use gms_core::protocol::message::{DATAGRAM_BYTES_MAX, FRAME_BYTES_MAX, FrameBody, Installation, Message};
 
 use super::memory;
-use frames::{Assembler, HEAD_BYTES};
+use frames::{Assembler, HEADER_BYTES};
 
 /// The stream decoder of `gms-net`, which is pure.
 #[path = "../../crates/gms-net/src/frames.rs"]
@@ -115,7 +115,7 @@ fn frames_of(stream: &[u8], cut: usize) -> (Vec<Vec<u8>>, bool) {
     let (read, peak) = memory::measured(read);
     let bound = stream.len() * MEMORY_FACTOR + MEMORY_FREE;
     assert!(peak <= bound, "{} bytes of a stream took {peak} of memory, more than {bound}", stream.len());
-    let given: usize = read.0.iter().map(|frame| frame.len() + HEAD_BYTES).sum();
+    let given: usize = read.0.iter().map(|frame| frame.len() + HEADER_BYTES).sum();
     assert!(given <= stream.len(), "more came out of the stream than went in");
     read
 }

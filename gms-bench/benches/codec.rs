@@ -17,7 +17,7 @@ use gms_bench::measurements::stage::{FIRST_NUMBER, Stage};
 use gms_core::evidence::Reason;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
-    AccusationId, Asked, CheckId, Datagram, DatagramBody, Frame, FrameBody, Head, Installation, RequestId,
+    AccusationId, Asked, CheckId, Datagram, DatagramBody, Frame, FrameBody, Header, Installation, RequestId,
     SuspectRequest, Zeros,
 };
 
@@ -28,7 +28,7 @@ fn stage(members: usize) -> Stage {
 }
 
 fn datagrams(stage: &Stage) -> Vec<Datagram> {
-    let head: Head = stage.heartbeat(0, FIRST_NUMBER).head;
+    let header: Header = stage.heartbeat(0, FIRST_NUMBER).header;
     let someone = stage.view.members()[2].member.id;
     let suspect = SuspectRequest {
         member: someone,
@@ -51,7 +51,7 @@ fn datagrams(stage: &Stage) -> Vec<Datagram> {
         },
         DatagramBody::NotAMember { view: stage.view.id() },
     ];
-    bodies.into_iter().map(|body| Datagram { head: head.clone(), body }).collect()
+    bodies.into_iter().map(|body| Datagram { header: header.clone(), body }).collect()
 }
 
 fn codec(criterion: &mut Criterion) {
@@ -78,7 +78,7 @@ fn codec(criterion: &mut Criterion) {
             view: Box::new(stage.view.clone()),
             rest: Duration::ZERO,
         });
-        let frame = Frame { head: stage.heartbeat(0, 1).head, body };
+        let frame = Frame { header: stage.heartbeat(0, 1).header, body };
         let mut bytes = Vec::new();
         encode_frame(&frame, &mut bytes).expect("it fits");
         group.bench_function(format!("encode a view of {members}"), |bencher| {

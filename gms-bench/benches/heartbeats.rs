@@ -29,7 +29,7 @@ const SAMPLE: Duration = Duration::from_millis(100);
 /// Lets the node send a heartbeat to each peer and receive one back. `others` has their indexes.
 fn round(stage: &mut Stage, others: &[usize], number: u64) -> usize {
     let mut sent = 0;
-    stage.round(|_, datagram| sent = datagram.head.number);
+    stage.round(|_, datagram| sent = datagram.header.number);
     for place in others {
         stage.note_sent(*place, sent);
         let heartbeat = stage.heartbeat(*place, number);

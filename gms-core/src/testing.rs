@@ -215,18 +215,18 @@ pub(crate) fn largest_answer(cluster_name: &str, seeds: &SeedList, asked: Asked)
         lease_left: Duration::MAX,
         membership: Some(Membership { cluster: CLUSTER, coordinator: id(1), endpoint, view, isolated: true }),
     };
-    Datagram { head: Head { view, ..Head::default() }, body: DatagramBody::Coordinator(Box::new(info)) }
+    Datagram { header: Header { view, ..Header::default() }, body: DatagramBody::Coordinator(Box::new(info)) }
 }
 
 /// The header of a datagram from member `from`, which has `view`, to member `to`.
-pub(crate) fn head(from: u8, to: u8, view: &View, number: u64) -> Head {
-    Head {
+pub(crate) fn header(from: u8, to: u8, view: &View, number: u64) -> Header {
+    Header {
         cluster: CLUSTER.tag(),
         sender: id(from).short(),
         recipient: id(to).short(),
         view: view.id(),
         number,
-        ..Head::default()
+        ..Header::default()
     }
 }
 
@@ -262,9 +262,9 @@ impl Contacts {
     }
 
     /// Records a member's heartbeat with this header, received at `now`.
-    pub(crate) fn hear(&mut self, head: &Head, now: Timestamp) -> Contact {
-        let place = self.index_of(head.sender).expect("a member");
-        self.handle_datagram(place, head, Answers::Nothing, now)
+    pub(crate) fn hear(&mut self, header: &Header, now: Timestamp) -> Contact {
+        let place = self.index_of(header.sender).expect("a member");
+        self.handle_datagram(place, header, Answers::Nothing, now)
     }
 
     /// Records a datagram to member `n` as sent at `now`. Returns its number, for a later ack.
@@ -305,7 +305,7 @@ impl Facts {
 
     /// Records a heartbeat with this sequence number from member `n`, received at `millis`.
     pub(crate) fn hears(&mut self, millis: u64, n: u8, number: u64) {
-        self.contacts.hear(&head(n, 0, &self.view, number), at(millis));
+        self.contacts.hear(&header(n, 0, &self.view, number), at(millis));
     }
 }
 

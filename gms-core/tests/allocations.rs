@@ -10,7 +10,7 @@ use gms_core::engine::roles::{ClaimCall, ClaimRelease};
 use gms_core::engine::{Engine, Input, Node, Output, Past, Setup, Update};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::message::{
-    Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Head, Installation,
+    Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Header, Installation,
 };
 use gms_core::roles::{ClaimId, ClaimRequest, Order};
 use gms_core::seeds::{SeedList, SeedName};
@@ -73,23 +73,23 @@ impl Stage {
         let mut stage = Self { node, view, now, sent: vec![0; members + 1] };
         let rest = stage.view.timing().removal_silence();
         let body = FrameBody::Install(Installation::Whole { view: Box::new(stage.view.clone()), rest });
-        let frame = Frame { head: stage.head(1, 1), body };
+        let frame = Frame { header: stage.header(1, 1), body };
         let input = Input::Frame { from: address(1), reply: ReplyHandle(1), received_at: now, frame };
         stage.node.step(now, input);
         stage.drain();
         stage
     }
 
-    fn head(&self, from: usize, number: u64) -> Head {
+    fn header(&self, from: usize, number: u64) -> Header {
         let acked = self.sent[from];
-        Head {
+        Header {
             cluster: self.view.cluster().tag(),
             sender: member(from).id.short(),
             recipient: member(ME).id.short(),
             view: self.view.id(),
             number,
             echo: (acked > 0).then_some(Echo { number: acked, age_us: 100 }),
-            ..Head::default()
+            ..Header::default()
         }
     }
 
@@ -100,7 +100,7 @@ impl Stage {
             let Output::Send { to, datagram } = output else { continue };
             let SocketAddr::V4(to) = to else { panic!("{to} is nobody's") };
             let newest = &mut self.sent[usize::from(to.ip().octets()[3])];
-            *newest = datagram.head.number.max(*newest);
+            *newest = datagram.header.number.max(*newest);
             heartbeats += usize::from(matches!(datagram.body, DatagramBody::Heartbeat { .. }));
         }
         heartbeats
@@ -125,7 +125,7 @@ impl Stage {
         let arrivals: Vec<(SocketAddr, Datagram)> = others
             .map(|n| {
                 let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
-                (address(n), Datagram { head: self.head(n, number), body })
+                (address(n), Datagram { header: self.header(n, number), body })
             })
             .collect();
         measure(|| {

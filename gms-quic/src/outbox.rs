@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use gms_core::Timestamp;
 use gms_core::transport::{FRAME_BYTES_MAX, SendFailure};
-use gms_net::frames::{self, HEAD_BYTES};
+use gms_net::frames::{self, HEADER_BYTES};
 use tokio::sync::{Notify, oneshot};
 
 use crate::limits::Limits;
@@ -17,7 +17,7 @@ use crate::limits::Limits;
 /// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
 pub(crate) struct QueuedFrame {
-    pub(crate) head: [u8; HEAD_BYTES],
+    pub(crate) header: [u8; HEADER_BYTES],
     pub(crate) bytes: Bytes,
     pub(crate) deadline: Timestamp,
     done: oneshot::Sender<Result<(), SendFailure>>,
@@ -34,8 +34,8 @@ impl QueuedFrame {
         may_retry: bool,
         done: oneshot::Sender<Result<(), SendFailure>>,
     ) -> Option<Self> {
-        let head = frames::head(&bytes, FRAME_BYTES_MAX)?;
-        Some(Self { head, bytes, deadline, done, may_retry })
+        let header = frames::header(&bytes, FRAME_BYTES_MAX)?;
+        Some(Self { header, bytes, deadline, done, may_retry })
     }
 
     /// Reports the result to the sender.

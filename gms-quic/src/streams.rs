@@ -275,7 +275,7 @@ async fn write_frame(
         *stream = Some(fresh);
     }
     let Some(stream) = stream else { return Ok(()) };
-    stream.write_all(&frame.head).await?;
+    stream.write_all(&frame.header).await?;
     stream.write_chunk(frame.bytes.clone()).await
 }
 

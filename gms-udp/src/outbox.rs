@@ -12,13 +12,13 @@ use gms_core::Timestamp;
 use gms_core::transport::SendFailure;
 use tokio::sync::oneshot;
 
-use crate::frames::{self, HEAD_BYTES};
+use crate::frames::{self, HEADER_BYTES};
 use crate::limits::Limits;
 
 /// A queued frame. Its sender gets exactly one result.
 #[derive(Debug)]
 pub(crate) struct QueuedFrame {
-    head: [u8; HEAD_BYTES],
+    header: [u8; HEADER_BYTES],
     bytes: Bytes,
     deadline: Timestamp,
     done: Option<oneshot::Sender<Result<(), SendFailure>>>,
@@ -35,8 +35,8 @@ impl QueuedFrame {
         deadline: Timestamp,
         done: Option<oneshot::Sender<Result<(), SendFailure>>>,
     ) -> Option<Self> {
-        let head = frames::head(&bytes, max)?;
-        Some(Self { head, bytes, deadline, done, retried: false })
+        let header = frames::header(&bytes, max)?;
+        Some(Self { header, bytes, deadline, done, retried: false })
     }
 
     /// Bytes of the frame, without the length.
@@ -155,10 +155,10 @@ impl Outbox {
                 return Ok(Written::BudgetSpent);
             }
             let lead = self.lead.as_slice();
-            let head = front.map_or_default(|front| &front.head[self.begun.min(HEAD_BYTES)..]);
-            let body = front.map_or_default(|front| &front.bytes[self.begun.saturating_sub(HEAD_BYTES)..]);
-            let whole = front.map(|front| HEAD_BYTES + front.bytes.len());
-            match to.write_vectored(&[IoSlice::new(lead), IoSlice::new(head), IoSlice::new(body)]) {
+            let header = front.map_or_default(|front| &front.header[self.begun.min(HEADER_BYTES)..]);
+            let body = front.map_or_default(|front| &front.bytes[self.begun.saturating_sub(HEADER_BYTES)..]);
+            let whole = front.map(|front| HEADER_BYTES + front.bytes.len());
+            match to.write_vectored(&[IoSlice::new(lead), IoSlice::new(header), IoSlice::new(body)]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
                     *budget = budget.saturating_sub(n);

@@ -4,7 +4,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 
 /// Size of a frame's header, the length prefix.
-pub const HEAD_BYTES: usize = 4;
+pub const HEADER_BYTES: usize = 4;
 
 /// Smaller frames are copied out of the read buffer. Sharing the buffer would keep all of it alive,
 /// and the receive queue would undercount its memory. Up to this size, a copy costs less than the
@@ -17,7 +17,7 @@ pub struct BadLength;
 
 /// Returns the header (length prefix) for `frame`, or `None` if the frame is empty or longer than
 /// `max`.
-pub fn head(frame: &[u8], max: usize) -> Option<[u8; HEAD_BYTES]> {
+pub fn header(frame: &[u8], max: usize) -> Option<[u8; HEADER_BYTES]> {
     if frame.is_empty() || frame.len() > max {
         return None;
     }
@@ -84,10 +84,10 @@ impl Assembler {
     /// [`BadLength`]. The stream is then unusable, and further calls return the same error.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, BadLength> {
         let Some(length) = self.announced()? else { return Ok(None) };
-        if self.buffer.len() - HEAD_BYTES < length {
+        if self.buffer.len() - HEADER_BYTES < length {
             return Ok(None);
         }
-        self.buffer.advance(HEAD_BYTES);
+        self.buffer.advance(HEADER_BYTES);
         let frame = if length < COPY_BELOW_BYTES {
             let copy = Bytes::copy_from_slice(&self.buffer[..length]);
             self.buffer.advance(length);
@@ -107,8 +107,8 @@ impl Assembler {
     }
 
     fn announced(&self) -> Result<Option<usize>, BadLength> {
-        let Some(head) = self.buffer.first_chunk::<HEAD_BYTES>() else { return Ok(None) };
-        match usize::try_from(u32::from_be_bytes(*head)) {
+        let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
+        match usize::try_from(u32::from_be_bytes(*header)) {
             Ok(length) if (1..=self.frame_bytes_max).contains(&length) => Ok(Some(length)),
             _ => Err(BadLength),
         }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     fn framed(frame: &[u8]) -> Vec<u8> {
-        [&head(frame, 1 << 20).unwrap(), frame].concat()
+        [&header(frame, 1 << 20).unwrap(), frame].concat()
     }
 
     #[test]
@@ -169,9 +169,9 @@ mod tests {
     }
 
     #[test]
-    fn empty_and_oversized_frames_have_no_head() {
-        assert_eq!(head(b"", 10), None);
-        assert_eq!(head(&[0; 11], 10), None);
-        assert_eq!(head(&[0; 10], 10), Some([0, 0, 0, 10]));
+    fn empty_and_oversized_frames_have_no_header() {
+        assert_eq!(header(b"", 10), None);
+        assert_eq!(header(&[0; 11], 10), None);
+        assert_eq!(header(&[0; 10], 10), Some([0, 0, 0, 10]));
     }
 }

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use gms_core::Event;
-use gms_core::protocol::message::{DatagramBody, FrameBody, Head, Installation};
+use gms_core::protocol::message::{DatagramBody, FrameBody, Header, Installation};
 use gms_core::trace::{StepKind, TraceSink, TraceStep};
 
 use crate::run::Spectator;
@@ -86,16 +86,16 @@ pub fn line(step: &TraceStep<'_>) -> String {
     let id = &me.id.to_string()[..4];
     let what = match kind {
         StepKind::SentDatagram { to, datagram } => {
-            format!("→ {to} {}{}", datagram_text(&datagram.body), head_text(&datagram.head))
+            format!("→ {to} {}{}", datagram_text(&datagram.body), header_text(&datagram.header))
         }
         StepKind::ReceivedDatagram { from, datagram } => {
-            format!("← {from} {}{}", datagram_text(&datagram.body), head_text(&datagram.head))
+            format!("← {from} {}{}", datagram_text(&datagram.body), header_text(&datagram.header))
         }
         StepKind::SentFrame { to, frame } => {
-            format!("⇒ {to:?} {}{}", frame_text(&frame.body), head_text(&frame.head))
+            format!("⇒ {to:?} {}{}", frame_text(&frame.body), header_text(&frame.header))
         }
         StepKind::ReceivedFrame { from, frame } => {
-            format!("⇐ {from} {}{}", frame_text(&frame.body), head_text(&frame.head))
+            format!("⇐ {from} {}{}", frame_text(&frame.body), header_text(&frame.header))
         }
         StepKind::Event(event) => event_text(event),
         other => format!("{other:?}"),
@@ -152,15 +152,15 @@ fn event_text(event: &Event) -> String {
 
 /// Formats the header fields that explain behaviour: view, sequence number, echo (ack), accepted
 /// change and flags.
-fn head_text(head: &Head) -> String {
-    let mut text = format!(" [v{} n{}", head.view, head.number);
-    if let Some(echo) = head.echo {
+fn header_text(header: &Header) -> String {
+    let mut text = format!(" [v{} n{}", header.view, header.number);
+    if let Some(echo) = header.echo {
         let _ = write!(text, " e{}-{}us", echo.number, echo.age_us);
     }
-    if let Some(accepted) = head.accepted {
+    if let Some(accepted) = header.accepted {
         let _ = write!(text, " accepted {:02x}{:02x}", accepted.0[0], accepted.0[1]);
     }
-    for flag in head.flags.names() {
+    for flag in header.flags.names() {
         let _ = write!(text, " {flag}");
     }
     text.push(']');

@@ -13,7 +13,7 @@ use gms_core::member::ClusterId;
 use gms_core::trace::StepKind;
 use gms_core::{MemberId, Timestamp};
 
-use crate::network::HEADS_BYTES;
+use crate::network::HEADERS_BYTES;
 use crate::observe::Look;
 
 /// One survivor's detection of one lost member.
@@ -91,7 +91,7 @@ impl Metrics {
 
     pub(crate) const fn count_datagram(&mut self, bytes: usize) {
         self.datagrams += 1;
-        self.datagram_bytes += (bytes + HEADS_BYTES) as u64;
+        self.datagram_bytes += (bytes + HEADERS_BYTES) as u64;
     }
 
     pub(crate) const fn count_frame(&mut self, bytes: usize) {

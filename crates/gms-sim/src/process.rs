@@ -368,8 +368,8 @@ impl Process {
         let Some(view) = self.node().view() else { return self.deceived = None };
         let echoes_old = |echo: Echo| woke + Duration::from_micros(u64::from(echo.age_us)) >= at;
         let is_told = sender_ran
-            && datagram.head.echo.is_some_and(echoes_old)
-            && view.by_short(datagram.head.sender).is_some();
+            && datagram.header.echo.is_some_and(echoes_old)
+            && view.by_short(datagram.header.sender).is_some();
         if at > woke && is_told || at > woke + view.timing().member_timeout * 2 {
             self.deceived = None;
         }

@@ -314,11 +314,11 @@ impl Truth {
 
     /// Records a message that process `by` has read, if it counts as a contact, or a proposed list.
     pub(crate) fn note(&mut self, now: Timestamp, processes: &[Process], by: usize, kind: &StepKind<'_>) {
-        let (head, channel) = match kind {
+        let (header, channel) = match kind {
             StepKind::ReceivedDatagram { datagram, .. } if !is_discovery(&datagram.body) => {
-                (&datagram.head, 0)
+                (&datagram.header, 0)
             }
-            StepKind::ReceivedFrame { frame, .. } if !is_joining(&frame.body) => (&frame.head, 1),
+            StepKind::ReceivedFrame { frame, .. } if !is_joining(&frame.body) => (&frame.header, 1),
             StepKind::SentFrame { frame, .. } => {
                 if let FrameBody::RequestAccept { change, .. } = &frame.body {
                     self.proposed_lists.extend(change.seeds.clone());
@@ -328,24 +328,24 @@ impl Truth {
             _ => return,
         };
         let hearer = &processes[by];
-        let Some(from) = self.by_short.get(&head.sender).copied() else { return };
+        let Some(from) = self.by_short.get(&header.sender).copied() else { return };
         // Ignore a non-member's sequence numbers: it may join, and its datagrams may be reordered.
         // A joiner uses its view before it reports it, hence `view_in_place`.
         let Some(view) = hearer.node().view_in_place() else { return };
-        let is_shared = view.cluster().tag() == head.cluster && view.contains(&processes[from].member.id);
-        if !is_shared || head.number == 0 || head.recipient != hearer.member.id.short() {
+        let is_shared = view.cluster().tag() == header.cluster && view.contains(&processes[from].member.id);
+        if !is_shared || header.number == 0 || header.recipient != hearer.member.id.short() {
             return;
         }
         let heard = self.heard[by].entry(from).or_default();
-        let is_fresh = head.number > heard.newest[channel];
-        heard.newest[channel] = heard.newest[channel].max(head.number);
+        let is_fresh = header.number > heard.newest[channel];
+        heard.newest[channel] = heard.newest[channel].max(header.number);
         if is_fresh {
             heard.read_at = now;
-            if !head.flags.sick {
+            if !header.flags.sick {
                 heard.alive_local = Some(hearer.clock.local(now));
             }
         }
-        if !is_fresh || head.flags.isolated || head.flags.sick {
+        if !is_fresh || header.flags.isolated || header.flags.sick {
             return;
         }
         let steady = heard.contact.filter(|contact| now.since(contact.last) <= contact.gap_max);
@@ -381,7 +381,7 @@ const fn is_joining(body: &FrameBody) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use gms_core::protocol::message::{Answers, Datagram, Head};
+    use gms_core::protocol::message::{Answers, Datagram, Header};
 
     use super::*;
     use crate::network::Link;
@@ -392,15 +392,15 @@ mod tests {
     fn read(truth: &mut Truth, world: &World, number: u64) {
         let [to, _, from] = [0, 1, 2].map(|process| &world.processes()[process]);
         let view = to.view().unwrap();
-        let head = Head {
+        let header = Header {
             cluster: view.cluster().tag(),
             sender: from.member().id.short(),
             recipient: to.member().id.short(),
             view: view.id(),
             number,
-            ..Head::default()
+            ..Header::default()
         };
-        let datagram = Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
+        let datagram = Datagram { header, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
         let from = from.member().endpoint.addr;
         let kind = StepKind::ReceivedDatagram { from, datagram: &datagram };
         truth.note(world.now(), world.processes(), 0, &kind);

@@ -13,7 +13,7 @@ use gms_core::transport::ReplyHandle;
 use gms_core::view::ViewId;
 
 use super::stage::{Question, Stage};
-use super::{cast, heads};
+use super::{cast, headers};
 
 /// What a peer says to a question.
 enum Reply {
@@ -38,12 +38,12 @@ fn give(stage: &mut Stage<'_>, n: usize, reply: Reply) {
     let (from, received_at) = (cast::address_of(n), stage.now);
     match reply {
         Reply::Datagram(body) => {
-            let head = heads::proper_datagram(stage, n);
-            stage.feed(Input::Datagram { from, received_at, datagram: Datagram { head, body } });
+            let header = headers::proper_datagram(stage, n);
+            stage.feed(Input::Datagram { from, received_at, datagram: Datagram { header, body } });
         }
         Reply::Frame(body) => {
-            let (head, reply) = (heads::proper(stage, n), ReplyHandle(stage.fresh()));
-            stage.feed(Input::Frame { from, reply, received_at, frame: Frame { head, body } });
+            let (header, reply) = (headers::proper(stage, n), ReplyHandle(stage.fresh()));
+            stage.feed(Input::Frame { from, reply, received_at, frame: Frame { header, body } });
         }
     }
 }

@@ -8,7 +8,7 @@ use gms_core::config::Timing;
 use gms_core::evidence::{Accusation, Evidence, Finding, ProbeOutcome, Reason, Verdict, VerifierReport};
 use gms_core::member::{Member, MemberId};
 use gms_core::protocol::codec;
-use gms_core::protocol::message::{Decided, Frame, FrameBody, Head, Installation};
+use gms_core::protocol::message::{Decided, Frame, FrameBody, Header, Installation};
 use gms_core::roles::{Owner, RoleChange, RoleWish, ShardsWish};
 use gms_core::view::{Change, Crashed, Expelled, View, ViewId};
 
@@ -221,15 +221,15 @@ fn whole(stage: &mut Stage<'_>, view: View) -> View {
 /// `view` with another number, as only a forger makes it: on the wire.
 fn forged(view: &View, number: u64) -> View {
     let held = encoded(FrameBody::ViewRequest { held: ViewId(0) });
-    let head_bytes = held.len() - 2;
+    let header_bytes = held.len() - 2;
     let mut bytes = encoded(FrameBody::Install(Installation::Whole {
         view: Box::new(view.clone()),
         rest: Duration::ZERO,
     }));
-    // After the head: the kind of the frame, the variant of the installation, the number.
-    let at = head_bytes + 2;
+    // After the header: the kind of the frame, the variant of the installation, the number.
+    let at = header_bytes + 2;
     let form =
-        |number: u64| encoded(FrameBody::ViewRequest { held: ViewId(number) })[head_bytes + 1..].to_vec();
+        |number: u64| encoded(FrameBody::ViewRequest { held: ViewId(number) })[header_bytes + 1..].to_vec();
     bytes.splice(at..at + form(view.number()).len(), form(number));
     match codec::decode_frame(&bytes).map(|frame| frame.body) {
         Ok(FrameBody::Install(Installation::Whole { view, .. })) => *view,
@@ -238,15 +238,15 @@ fn forged(view: &View, number: u64) -> View {
 }
 
 fn encoded(body: FrameBody) -> Vec<u8> {
-    let head = Head {
+    let header = Header {
         cluster: cast::CLUSTER.tag(),
         sender: cast::id_of(1).short(),
         recipient: cast::id_of(0).short(),
         view: ViewId(1),
-        ..Head::default()
+        ..Header::default()
     };
     let mut bytes = Vec::new();
-    codec::encode_frame(&Frame { head, body }, &mut bytes).expect("a small view");
+    codec::encode_frame(&Frame { header, body }, &mut bytes).expect("a small view");
     bytes
 }
 

@@ -16,16 +16,16 @@ use gms_core::{Timestamp, Token};
 
 use super::changes::{any_span, reason};
 use super::stage::Stage;
-use super::{cast, heads};
+use super::{cast, headers};
 
 /// Gives the node a datagram of anybody's.
 pub fn deliver(stage: &mut Stage<'_>) {
     let n = stage.draw.below(cast::ALL);
     let from = source(stage, n);
-    let head = heads::any(stage, n, heads::Channel::Datagram);
+    let header = headers::any(stage, n, headers::Channel::Datagram);
     let body = any_body(stage);
     let received_at = moment(stage);
-    let datagram = Datagram { head, body };
+    let datagram = Datagram { header, body };
     let mut bytes = Vec::new();
     if codec::encode_datagram(&datagram, &mut bytes).is_err() {
         return;

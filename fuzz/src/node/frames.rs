@@ -6,7 +6,7 @@ use gms_core::engine::Input;
 use gms_core::event::JoinRefusal;
 use gms_core::protocol::codec;
 use gms_core::protocol::message::{
-    Asked, Ballot, ChangeRequest, Frame, FrameBody, Head, Message, Note, NoteBody, Refusal, RemovalTarget,
+    Asked, Ballot, ChangeRequest, Frame, FrameBody, Header, Message, Note, NoteBody, Refusal, RemovalTarget,
     UnfinishedReason,
 };
 use gms_core::roles::Move;
@@ -15,17 +15,17 @@ use gms_core::view::{Digest, Expelled, ViewId};
 use gms_core::wire::WireVersion;
 
 use super::stage::Stage;
-use super::{cast, changes, datagrams, heads};
+use super::{cast, changes, datagrams, headers};
 
 /// Gives the node a frame of anybody's, on a stream or in a datagram.
 pub fn deliver(stage: &mut Stage<'_>, in_datagram: bool) {
     let n = stage.draw.below(cast::ALL);
     let from = datagrams::source(stage, n);
-    let head = heads::any(stage, n, heads::Channel::Stream);
+    let header = headers::any(stage, n, headers::Channel::Stream);
     let body = any_body(stage, n);
     let received_at = datagrams::moment(stage);
     let reply = ReplyHandle(stage.fresh());
-    let frame = Frame { head, body };
+    let frame = Frame { header, body };
     let mut bytes = Vec::new();
     if codec::encode_frame(&frame, &mut bytes).is_err() {
         return;
@@ -35,7 +35,7 @@ pub fn deliver(stage: &mut Stage<'_>, in_datagram: bool) {
     if let Ok(frame) = codec::decode_frame(&bytes) {
         stage.kinds.insert(format!("frame {}", frame.body.name()));
         if in_datagram && bytes.len() % 2 == 1 {
-            return deliver_in_pieces(stage, &frame.head, &bytes);
+            return deliver_in_pieces(stage, &frame.header, &bytes);
         }
         stage.feed(match in_datagram {
             true => Input::FrameInDatagram(frame),
@@ -45,7 +45,7 @@ pub fn deliver(stage: &mut Stage<'_>, in_datagram: bool) {
 }
 
 /// The length names the message, so later ones are older, newer and the same.
-fn deliver_in_pieces(stage: &mut Stage<'_>, head: &Head, message: &[u8]) {
+fn deliver_in_pieces(stage: &mut Stage<'_>, header: &Header, message: &[u8]) {
     let (front, back) = message.split_at(message.len() / 2);
     for (index, bytes) in [(1, back), (0, front)] {
         let (id, bytes) = (message.len() as u64, bytes.to_vec());
@@ -53,7 +53,7 @@ fn deliver_in_pieces(stage: &mut Stage<'_>, head: &Head, message: &[u8]) {
             1 => NoteBody::Piece { id, index, count: 2, bytes },
             _ => NoteBody::Segment { id, index: index.into(), count: 2, bytes },
         };
-        stage.feed(Input::Note(Note { head: head.clone(), body }));
+        stage.feed(Input::Note(Note { header: header.clone(), body }));
     }
 }
 
@@ -65,9 +65,9 @@ pub fn deliver_quiet_lists(stage: &mut Stage<'_>) {
     let body =
         NoteBody::Unknown { tag: 21, bytes: vec![stage.draw.byte(), size, last_join, stage.draw.byte()] };
     for n in 0..stage.draw.below(cast::ALL) {
-        let head = Head { wire: WireVersion(4), ..heads::any(stage, n, heads::Channel::Stream) };
+        let header = Header { wire: WireVersion(4), ..headers::any(stage, n, headers::Channel::Stream) };
         let mut bytes = Vec::new();
-        codec::encode_note(&Note { head, body: body.clone() }, &mut bytes).expect("a short note");
+        codec::encode_note(&Note { header, body: body.clone() }, &mut bytes).expect("a short note");
         datagrams::damage(stage, &mut bytes);
         if let Ok(Message::Note(note)) = codec::decode_message(&bytes) {
             stage.kinds.extend(matches!(note.body, NoteBody::Quiet(_)).then(|| "note Quiet".into()));

@@ -11,7 +11,7 @@ use gms_core::engine::{Engine, FrameToken, Input, Node, Output, ProbeId, Setup, 
 use gms_core::event::Event;
 use gms_core::member::{ClusterId, MemberId};
 use gms_core::protocol::message::{
-    AccusationId, Answers, Ballot, CheckId, Datagram, DatagramBody, Echo, Frame, FrameBody, Head,
+    AccusationId, Answers, Ballot, CheckId, Datagram, DatagramBody, Echo, Frame, FrameBody, Header,
     Installation, RequestId,
 };
 use gms_core::transport::{Destination, ReplyHandle};
@@ -159,11 +159,11 @@ impl<'a> Stage<'a> {
         }
         let view = self.first_view(&order, timing);
         let rest = if options & 8 == 0 { Duration::ZERO } else { t };
-        let head = proper(self, order[usize::from(mine == 0)]);
+        let header = proper(self, order[usize::from(mine == 0)]);
         let body = FrameBody::Install(Installation::Whole { view: Box::new(view), rest });
         let reply = ReplyHandle(self.fresh());
         let from = cast::address_of(1);
-        self.feed(Input::Frame { from, reply, received_at: self.now, frame: Frame { head, body } });
+        self.feed(Input::Frame { from, reply, received_at: self.now, frame: Frame { header, body } });
         // It is in once a majority of the seats has heard it.
         all_beat(self);
         assert!(self.node().view().is_some(), "a joiner takes the view that it is sent");
@@ -301,9 +301,9 @@ impl<'a> Stage<'a> {
             Output::Send { to, datagram } => {
                 let peer = cast::at(*to);
                 if let Some(n) = peer
-                    && datagram.head.number > 0
+                    && datagram.header.number > 0
                 {
-                    self.peers[n].heard = Some(datagram.head.number);
+                    self.peers[n].heard = Some(datagram.header.number);
                 }
                 self.note_datagram(peer, datagram);
             }
@@ -312,7 +312,7 @@ impl<'a> Stage<'a> {
                 let peer = match to {
                     Destination::Address(address) => cast::at(*address),
                     Destination::Reply(_) => {
-                        (0..cast::ALL).find(|n| cast::id_of(*n).short() == frame.head.recipient)
+                        (0..cast::ALL).find(|n| cast::id_of(*n).short() == frame.header.recipient)
                     }
                 };
                 self.note_frame(peer, frame);
@@ -363,19 +363,19 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// Which counter a head's number comes from.
+/// Which counter a header's number comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Channel {
     Datagram,
     Stream,
 }
 
-/// A head as `n` writes it on a stream: it is in the node's view and has heard all that the node sent.
-pub fn proper(stage: &mut Stage<'_>, n: usize) -> Head {
+/// A header as `n` writes it on a stream: it is in the node's view and has heard all that the node sent.
+pub fn proper(stage: &mut Stage<'_>, n: usize) -> Header {
     numbered(stage, n, Channel::Stream)
 }
 
-pub fn numbered(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Head {
+pub fn numbered(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Header {
     let peer = &mut stage.peers[n];
     let counter = match channel {
         Channel::Datagram => &mut peer.number,
@@ -383,14 +383,14 @@ pub fn numbered(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Head {
     };
     *counter = counter.saturating_add(1);
     let (number, echo) = (*counter, peer.heard.map(|number| Echo { number, age_us: 10 }));
-    Head {
+    Header {
         cluster: stage.cluster().tag(),
         sender: cast::id_of(n).short(),
         recipient: stage.node().me().id.short(),
         view: ViewId(stage.view_number().max(1)),
         number,
         echo,
-        ..Head::default()
+        ..Header::default()
     }
 }
 
@@ -400,14 +400,14 @@ pub fn all_beat(stage: &mut Stage<'_>) {
 }
 
 pub fn beat_of(stage: &mut Stage<'_>, n: usize) {
-    let head = numbered(stage, n, Channel::Datagram);
+    let header = numbered(stage, n, Channel::Datagram);
     let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
-    let datagram = Datagram { head, body };
+    let datagram = Datagram { header, body };
     let received_at = stage.now;
     stage.feed(Input::Datagram { from: cast::address_of(n), received_at, datagram });
 }
 
-/// A proper head of `n` for a datagram.
-pub fn proper_datagram(stage: &mut Stage<'_>, n: usize) -> Head {
+/// A proper header of `n` for a datagram.
+pub fn proper_datagram(stage: &mut Stage<'_>, n: usize) -> Header {
     numbered(stage, n, Channel::Datagram)
 }

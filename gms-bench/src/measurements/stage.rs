@@ -18,7 +18,7 @@ use gms_core::config::{Config, HeartbeatRecipients, TimingOverrides};
 use gms_core::engine::{Input, Node, Output, Past};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::message::{
-    Answers, Datagram, DatagramBody, Decided, Echo, Frame, FrameBody, Head, Installation,
+    Answers, Datagram, DatagramBody, Decided, Echo, Frame, FrameBody, Header, Installation,
 };
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::ReplyHandle;
@@ -72,11 +72,11 @@ impl Stage {
             view: Box::new(stage.view.clone()),
             rest: Duration::ZERO,
         });
-        let frame = Frame { head: stage.heartbeat(0, 1).head, body };
+        let frame = Frame { header: stage.heartbeat(0, 1).header, body };
         let input = Input::Frame { from: seed, reply: ReplyHandle(1), received_at: now, frame };
         stage.node.step(now, input);
         let mut greeted = Vec::new();
-        stage.drain(|to, datagram| greeted.push((to, datagram.head.number)));
+        stage.drain(|to, datagram| greeted.push((to, datagram.header.number)));
         for (to, number) in greeted {
             if let Some(place) = stage.addresses.iter().position(|address| *address == to) {
                 stage.note_sent(place, number);
@@ -110,7 +110,7 @@ impl Stage {
         self.view = self.view.apply(&change).expect("the change fits");
         let body =
             FrameBody::Install(Installation::Changes(vec![Decided { change, digest: self.view.digest() }]));
-        let frame = Frame { head: self.heartbeat(0, number).head, body };
+        let frame = Frame { header: self.heartbeat(0, number).header, body };
         Input::Frame { from: self.addresses[0], reply: ReplyHandle(number), received_at: self.now, frame }
     }
 
@@ -219,16 +219,16 @@ fn seed(addresses: &[SocketAddr]) -> SeedName {
 /// Builds a heartbeat from the peer at `from` to the node. It acks datagram `acked`, unless that is 0.
 pub fn heartbeat(view: &View, from: usize, number: u64, acked: u64) -> Datagram {
     let short = |place: usize| view.members()[place].member.id.short();
-    let head = Head {
+    let header = Header {
         cluster: view.cluster().tag(),
         sender: short(from),
         recipient: short(ME),
         view: view.id(),
         number,
         echo: (acked > 0).then_some(Echo { number: acked, age_us: 100_000 }),
-        ..Head::default()
+        ..Header::default()
     };
-    Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } }
+    Datagram { header, body: DatagramBody::Heartbeat { answers: Answers::Nothing } }
 }
 
 #[cfg(test)]
@@ -242,7 +242,7 @@ mod tests {
         let mut stage = Stage::of(200);
         for number in 0..8 {
             let mut sent = Vec::new();
-            let count = stage.round(|to, datagram| sent.push((to, datagram.head.number)));
+            let count = stage.round(|to, datagram| sent.push((to, datagram.header.number)));
             assert_eq!(count, 199, "in round {number}");
             for place in stage.others().collect::<Vec<_>>() {
                 let number_sent = sent.iter().find(|(to, _)| *to == stage.addresses()[place]).unwrap().1;

@@ -11,7 +11,7 @@ use gms_core::event::Event;
 use gms_core::evidence::{ProbeOutcome, Reason};
 use gms_core::member::{ClusterId, ClusterTag, Endpoint, Member, MemberId, ShortId};
 use gms_core::protocol::message::{
-    Answers, CheckAnswer, CheckRequest, Datagram, DatagramBody, Echo, Flags, Frame, FrameBody, Head,
+    Answers, CheckAnswer, CheckRequest, Datagram, DatagramBody, Echo, Flags, Frame, FrameBody, Header,
     RequestId,
 };
 use gms_core::trace::{StepKind, TraceSink as _, TraceStep};
@@ -40,8 +40,8 @@ fn id(n: u8) -> MemberId {
     MemberId::from_bytes([n; 16])
 }
 
-fn head(sender: u8, recipient: ShortId) -> Head {
-    Head {
+fn header(sender: u8, recipient: ShortId) -> Header {
+    Header {
         wire: WireVersion::COMMON,
         cluster: ClusterTag::NONE,
         sender: id(sender).short(),
@@ -78,15 +78,16 @@ fn steps_are_written_as_documented() {
     let peer = ([127, 0, 0, 1], 7002).into();
     let body =
         DatagramBody::HeartbeatRequest { target: id(2), request: RequestId(255), reason: Reason::Silent };
-    let request = Datagram { head: head(1, id(2).short()), body };
+    let request = Datagram { header: header(1, id(2).short()), body };
     let body = DatagramBody::Heartbeat { answers: Answers::Request(RequestId(255)) };
-    let answer = Datagram { head: head(2, id(1).short()), body };
-    let frame = Frame { head: head(1, ShortId::default()), body: FrameBody::ViewRequest { held: ViewId(3) } };
+    let answer = Datagram { header: header(2, id(1).short()), body };
+    let frame =
+        Frame { header: header(1, ShortId::default()), body: FrameBody::ViewRequest { held: ViewId(3) } };
     let check = CheckRequest { cluster: ClusterId::from_bytes([9; 16]), target: id(2), view: ViewId(4) };
     let target = CheckTarget { address: peer, request: check.clone() };
     let m2 = Member::new(id(2), "m2", Endpoint::single(peer));
     let join = Frame {
-        head: head(2, ShortId::default()),
+        header: header(2, ShortId::default()),
         body: FrameBody::Join {
             cluster_name: "c".into(),
             member: Box::new(m2),

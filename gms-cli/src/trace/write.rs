@@ -13,7 +13,7 @@ use gms_core::engine::CheckTarget;
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Member, MemberId, ShortId};
-use gms_core::protocol::message::{CheckAnswer, Datagram, Frame, FrameBody, Head};
+use gms_core::protocol::message::{CheckAnswer, Datagram, Frame, FrameBody, Header};
 use gms_core::trace::{StepKind, TraceSink, TraceStep};
 use gms_core::transport::{Destination, SendFailure};
 use gms_http::daemon::{LineSink, Lines};
@@ -154,7 +154,7 @@ impl<L: Lines> JsonTrace<L> {
         let mut object = begin(step, step_name);
         put(&mut object, "channel", "datagram");
         put(&mut object, "message", datagram.body.name());
-        self.head(&mut object, step_name, Some(peer), &datagram.head);
+        self.header(&mut object, step_name, Some(peer), &datagram.header);
         datagram_fields(&mut object, &datagram.body, &self.names);
         object
     }
@@ -169,13 +169,13 @@ impl<L: Lines> JsonTrace<L> {
         let mut object = begin(step, step_name);
         put(&mut object, "channel", "stream");
         put(&mut object, "message", frame.body.name());
-        self.head(&mut object, step_name, peer, &frame.head);
+        self.header(&mut object, step_name, peer, &frame.header);
         frame_fields(&mut object, &frame.body, &self.names);
         object
     }
 
-    fn head(&self, object: &mut Object, step_name: &str, addr: Option<SocketAddr>, head: &Head) {
-        let peer = if step_name == "sent" { head.recipient } else { head.sender };
+    fn header(&self, object: &mut Object, step_name: &str, addr: Option<SocketAddr>, header: &Header) {
+        let peer = if step_name == "sent" { header.recipient } else { header.sender };
         let known = self.names.find(peer).map(str::to_owned);
         put(object, "peer", known.or_else(|| addr.map(|a| a.to_string())));
         let has_peer_id = peer != ShortId::default();
@@ -183,12 +183,12 @@ impl<L: Lines> JsonTrace<L> {
             put(object, "peer_id", peer.to_string());
         }
         put(object, "peer_addr", addr.map(|a| a.to_string()));
-        put(object, "view", head.view.0);
-        put(object, "number", head.number);
-        if let Some(ack) = head.echo {
+        put(object, "view", header.view.0);
+        put(object, "number", header.number);
+        if let Some(ack) = header.echo {
             put(object, "echo", ack.number);
         }
-        let flags: Vec<&str> = head.flags.names().collect();
+        let flags: Vec<&str> = header.flags.names().collect();
         if !flags.is_empty() {
             put(object, "flags", flags);
         }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{MemberId, ShortId};
-use crate::message::{Answers, Echo, Head};
+use crate::message::{Answers, Echo, Header};
 use crate::time::Timestamp;
 use crate::view::{Change, Index, View, ViewId};
 
@@ -163,7 +163,7 @@ impl Contacts {
     pub(crate) fn handle_datagram(
         &mut self,
         index: usize,
-        header: &Head,
+        header: &Header,
         answers: Answers,
         received_at: Timestamp,
     ) -> Contact {
@@ -177,7 +177,7 @@ impl Contacts {
     }
 
     /// Records the header of a frame (a message on a stream) from the member at `index`.
-    pub(crate) fn handle_frame(&mut self, index: usize, header: &Head, received_at: Timestamp) -> Contact {
+    pub(crate) fn handle_frame(&mut self, index: usize, header: &Header, received_at: Timestamp) -> Contact {
         self.records[index].handle_frame(header, self.installed, received_at)
     }
 

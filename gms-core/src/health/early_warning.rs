@@ -29,7 +29,7 @@ use crate::facts::contacts::{Contact, Record};
 use crate::followers::Hearing;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::message::{Answers, DatagramBody, Head, QuietList, RequestId};
+use crate::message::{Answers, DatagramBody, Header, QuietList, RequestId};
 use crate::time::Timestamp;
 use crate::view::reach;
 
@@ -107,7 +107,7 @@ impl EarlyWarning {
 
     /// Ends the warning of a message's sender. A member that has decided its own leave keeps no
     /// contacts any more, but its readers still see the warnings.
-    pub(crate) fn handle_while_departing(&mut self, facts: &Facts, header: &Head, out: &mut Outbox) {
+    pub(crate) fn handle_while_departing(&mut self, facts: &Facts, header: &Header, out: &mut Outbox) {
         if let Some(sender) = facts.view.by_short(header.sender).filter(|_| !header.flags.sick) {
             self.end_warning(facts, sender.id, out);
         }

@@ -165,16 +165,16 @@ impl Fixture {
     /// Delivers a heartbeat from member `n` that acks our datagram with the number `ack`.
     pub(crate) fn hears_with(&mut self, n: u8, answers: Answers, flags: Flags, ack: Option<u64>) -> Contact {
         self.numbers[usize::from(n)] += 1;
-        let head = Head {
+        let header = Header {
             sender: id(n).short(),
             view: self.view.id(),
             flags,
             number: self.numbers[usize::from(n)],
             echo: ack.map(|number| Echo { number, age_us: 0 }),
-            ..Head::default()
+            ..Header::default()
         };
         let index = self.view.place(&id(n)).expect("a member");
-        let contact = self.facts.contacts.handle_datagram(index, &head, answers, self.facts.now);
+        let contact = self.facts.contacts.handle_datagram(index, &header, answers, self.facts.now);
         self.with(|health, facts, out| health.handle_contact(facts, contact, out));
         contact
     }

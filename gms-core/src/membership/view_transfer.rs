@@ -15,7 +15,7 @@ use crate::facts::Facts;
 use crate::io::ReplyHandle;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
-use crate::message::{DatagramBody, Decided, FrameBody, Head, Installation};
+use crate::message::{DatagramBody, Decided, FrameBody, Header, Installation};
 use crate::time::Timestamp;
 use crate::view::reach;
 use crate::view::{View, ViewId};
@@ -82,15 +82,15 @@ impl ViewTransfer {
     pub(crate) fn respond_to_non_member(
         &self,
         facts: &Facts,
-        (head, reply): (&Head, ReplyHandle),
+        (header, reply): (&Header, ReplyHandle),
         held: ViewId,
         out: &mut Outbox,
     ) {
         //= docs/protocol.md#vw-3
-        let is_leaver = head.flags.leaving || self.history.has_just_left(head.sender);
+        let is_leaver = header.flags.leaving || self.history.has_just_left(header.sender);
         let may_know = !is_leaver || is_view_held(facts);
         if held != ViewId::NONE && held < facts.view.id() && may_know {
-            out.reply(reply, head.sender, FrameBody::Install(self.changes_since(facts, held)));
+            out.reply(reply, header.sender, FrameBody::Install(self.changes_since(facts, held)));
         }
     }
 
@@ -100,7 +100,7 @@ impl ViewTransfer {
         &mut self,
         facts: &Facts,
         from: SocketAddr,
-        head: &Head,
+        header: &Header,
         out: &mut Outbox,
     ) {
         let interval = facts.timing().heartbeat_interval;
@@ -108,11 +108,11 @@ impl ViewTransfer {
             self.outsiders.pop_front();
         }
         let was_notified = self.outsiders.iter().any(|(address, _)| *address == from);
-        if was_notified || self.outsiders.len() == OUTSIDERS_MAX || head.view == ViewId::NONE {
+        if was_notified || self.outsiders.len() == OUTSIDERS_MAX || header.view == ViewId::NONE {
             return;
         }
         self.outsiders.push_back((from, facts.now));
-        out.datagram_to(from, head.sender, DatagramBody::NotAMember { view: facts.view.id() });
+        out.datagram_to(from, header.sender, DatagramBody::NotAMember { view: facts.view.id() });
     }
 
     /// Returns the message that admits `joiner`: the full view, or a referral to the next giver

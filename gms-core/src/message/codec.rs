@@ -69,7 +69,7 @@ pub enum EncodeError {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_datagram(datagram: &Datagram, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    header::write(out, &datagram.head, Family::Datagram);
+    header::write(out, &datagram.header, Family::Datagram);
     if let DatagramBody::Heartbeat { answers } = datagram.body {
         write_heartbeat(out, answers);
         return Ok(());
@@ -88,12 +88,12 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = header::read(&mut reader, Family::Datagram)?;
+    let header = header::read(&mut reader, Family::Datagram)?;
     let body = match known_kind(&reader, DatagramBody::COUNT)? {
         HEARTBEAT_KIND => DatagramBody::Heartbeat { answers: read_heartbeat(&mut reader)? },
         _ => decode_rest::<_, { DATAGRAM_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?,
     };
-    Ok(Datagram { head, body })
+    Ok(Datagram { header, body })
 }
 
 /// Appends a frame's bytes, without a length, to `out`.
@@ -103,7 +103,7 @@ pub fn decode_datagram(bytes: &[u8]) -> Result<Datagram, DecodeError> {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_frame(frame: &Frame, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    header::write(out, &frame.head, Family::Frame);
+    header::write(out, &frame.header, Family::Frame);
     append(&frame.body, out, start, FRAME_BYTES_MAX, frame.body.name())
 }
 
@@ -118,10 +118,10 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = header::read(&mut reader, Family::Frame)?;
+    let header = header::read(&mut reader, Family::Frame)?;
     known_kind(&reader, FrameBody::COUNT)?;
     let body: FrameBody = decode_rest::<_, { FRAME_BYTES_MAX * CLAIM_FACTOR }>(reader.rest())?;
-    Ok(Frame { head, body })
+    Ok(Frame { header, body })
 }
 
 /// Appends a note's bytes, without a length, to `out`.
@@ -131,7 +131,7 @@ pub fn decode_frame(bytes: &[u8]) -> Result<Frame, DecodeError> {
 /// [`EncodeError::TooLarge`]; `out` is as before.
 pub fn encode_note(note: &Note, out: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = out.len();
-    header::write(out, &note.head, Family::Note);
+    header::write(out, &note.header, Family::Note);
     note::write(out, &note.body);
     if out.len() - start > FRAME_BYTES_MAX {
         out.truncate(start);
@@ -145,8 +145,8 @@ fn decode_note(bytes: &[u8]) -> Result<Note, DecodeError> {
         return Err(DecodeError::TooLong(bytes.len()));
     }
     let mut reader = Reader::new(bytes);
-    let head = header::read(&mut reader, Family::Note)?;
-    Ok(Note { head, body: note::read(reader)? })
+    let header = header::read(&mut reader, Family::Note)?;
+    Ok(Note { header, body: note::read(reader)? })
 }
 
 /// Decodes a datagram, frame or note, depending on the header's flags.

@@ -16,13 +16,13 @@ use crate::model::token::Token;
 use crate::seeds::SeedList;
 use crate::view::ViewId;
 
-use super::{AccusationId, CheckId, Head, RequestId, Zeros};
+use super::{AccusationId, CheckId, Header, RequestId, Zeros};
 
 /// A message of the datagram channel.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Datagram {
     /// The header: sender, recipient and the sender's state.
-    pub head: Head,
+    pub header: Header,
     /// The message's type and payload.
     pub body: DatagramBody,
 }

@@ -19,7 +19,7 @@ use crate::seeds::SeedList;
 use crate::view::{Change, Digest, ViewId};
 
 use super::{
-    AccusationId, Asked, Ballot, ChangeRequest, CheckId, ClusterInfo, Head, Installation, JoinRefusal,
+    AccusationId, Asked, Ballot, ChangeRequest, CheckId, ClusterInfo, Header, Installation, JoinRefusal,
     Refusal, RemovalTarget, SuspectRequest,
 };
 
@@ -27,7 +27,7 @@ use super::{
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
     /// The header: sender, recipient and the sender's state.
-    pub head: Head,
+    pub header: Header,
     /// The message's type and payload.
     pub body: FrameBody,
 }

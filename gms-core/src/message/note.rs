@@ -4,7 +4,7 @@
 //! version, because receivers ignore unknown ones. They carry snapshots, application requests,
 //! reports about roles (jobs and locks), and fragments of messages when streams are blocked.
 
-use super::Head;
+use super::Header;
 use crate::model::roles::secret::StoppedTurn;
 
 /// A message between two members of one view. The failure detector does not count it as a sign of
@@ -12,7 +12,7 @@ use crate::model::roles::secret::StoppedTurn;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Note {
     /// The header: sender, recipient and the sender's state.
-    pub head: Head,
+    pub header: Header,
     /// The message's type and payload.
     pub body: NoteBody,
 }

@@ -39,10 +39,10 @@ impl Node {
                     }
                     //= docs/protocol.md#fd-5
                     DatagramBody::HeartbeatRequest { target, request, .. } if target == self.me.id => {
-                        self.respond_as_joiner(from, &datagram.head, request);
+                        self.respond_as_joiner(from, &datagram.header, request);
                     }
-                    _ if datagram.head.cluster != ClusterTag::NONE
-                        && datagram.head.recipient != self.me.id.short() =>
+                    _ if datagram.header.cluster != ClusterTag::NONE
+                        && datagram.header.recipient != self.me.id.short() =>
                     {
                         self.out.drop_message(DropCause::OtherRecipient);
                     }
@@ -97,7 +97,7 @@ impl Node {
             // A late rejection of the previous process at this address must not stop this one.
             //= docs/protocol.md#vw-11
             FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. }
-                if frame.head.recipient != self.me.id.short() =>
+                if frame.header.recipient != self.me.id.short() =>
             {
                 self.out.drop_message(DropCause::OtherRecipient);
             }

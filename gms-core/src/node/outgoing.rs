@@ -1,8 +1,8 @@
 //! Turns the state machines' queued actions into outputs for the *driver*, which does the I/O.
 //!
-//! Each message gets a header ([`Head`]) with this member's view and flags. Datagrams and *frames*
-//! (stream messages) to a member also get a sequence number and an ack. *Notes*, the auxiliary
-//! messages, get neither.
+//! Each message gets a [`Header`] with this member's view and flags. Datagrams and
+//! *frames* (stream messages) to a member also get a sequence number and an ack. *Notes*, the
+//! auxiliary messages, get neither.
 //!
 //! If datagrams or streams to a member seem blocked (are *in doubt*), a copy takes the other
 //! channel.
@@ -15,7 +15,7 @@ use crate::io::{Destination, FrameToken, Output};
 use crate::member::{Endpoint, MemberId, ShortId};
 use crate::message::codec;
 use crate::message::{
-    Answers, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation, Note,
+    Answers, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Header, Installation, Note,
     NoteBody, RequestId,
 };
 use crate::node::channels::{needs_segments, pieces};
@@ -52,18 +52,18 @@ impl Node {
         while let Some(action) = self.out.pop() {
             let output = match action {
                 Action::Datagram { to, body } => {
-                    let Some((addr, head)) = self.member_header(&to, HeaderCounter::Datagram) else {
+                    let Some((addr, header)) = self.member_header(&to, HeaderCounter::Datagram) else {
                         continue;
                     };
-                    self.send_datagram(addr, Datagram { head, body });
+                    self.send_datagram(addr, Datagram { header, body });
                     continue;
                 }
                 Action::DatagramTo { to, recipient, body } => {
-                    let mut head = self.base_header(recipient);
+                    let mut header = self.base_header(recipient);
                     //= docs/protocol.md#wr-4
                     // Omit our Paxos vote: a non-member must not get more bytes than it sent.
-                    head.accepted = None;
-                    Output::Send { to, datagram: Datagram { head, body } }
+                    header.accepted = None;
+                    Output::Send { to, datagram: Datagram { header, body } }
                 }
                 Action::Frame { to, body, .. } if to == self.me.id => {
                     looped = true;
@@ -73,13 +73,15 @@ impl Node {
                     continue;
                 }
                 Action::Frame { to, body, token } => {
-                    let Some((addr, head)) = self.member_header(&to, HeaderCounter::Stream) else { continue };
-                    let frame = Frame { head, body };
+                    let Some((addr, header)) = self.member_header(&to, HeaderCounter::Stream) else {
+                        continue;
+                    };
+                    let frame = Frame { header, body };
                     self.also_in_datagrams(&frame);
                     self.stream(Destination::Address(addr.check_addr), frame, token)
                 }
                 Action::FrameTo { to, recipient, body, token } => {
-                    let frame = Frame { head: self.reply_header(recipient), body };
+                    let frame = Frame { header: self.reply_header(recipient), body };
                     // Don't copy a reply, which stays on its request's channel, or the first test
                     // of a stream.
                     if matches!(to, Destination::Address(_))
@@ -97,7 +99,7 @@ impl Node {
                 Action::Note { to, body } => {
                     let Some((to, note)) = self.note_for(&to, body) else { continue };
                     let mut bytes = Vec::new();
-                    if let Some((member, _)) = self.without_streams(&note.head)
+                    if let Some((member, _)) = self.without_streams(&note.header)
                         && codec::encode_note(&note, &mut bytes).is_ok()
                     {
                         self.send_in_parts(&member, bytes);
@@ -132,7 +134,7 @@ impl Node {
             header.echo = member.take_ack(index);
             header.number = member.facts.contacts.at_mut(index).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
-            let datagram = Datagram { head: header.clone(), body };
+            let datagram = Datagram { header: header.clone(), body };
             let copy = is_doubted.then(|| Box::new(datagram.clone()));
             self.outputs.push_back(Output::Send { to: m.member.endpoint.addr, datagram });
             let (to, deadline) = (m.member.endpoint.check_addr, view.timing().member_timeout);
@@ -143,11 +145,11 @@ impl Node {
 
     /// Responds to a heartbeat request during admission. A joiner has no cluster id, so it uses the
     /// sender's.
-    pub(super) fn respond_as_joiner(&mut self, to: SocketAddr, asked: &Head, request: RequestId) {
-        let mut head = self.base_header(asked.sender);
-        head.cluster = asked.cluster;
+    pub(super) fn respond_as_joiner(&mut self, to: SocketAddr, asked: &Header, request: RequestId) {
+        let mut header = self.base_header(asked.sender);
+        header.cluster = asked.cluster;
         let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
-        self.outputs.push_back(Output::Send { to, datagram: Datagram { head, body } });
+        self.outputs.push_back(Output::Send { to, datagram: Datagram { header, body } });
     }
 
     /// Puts streams in doubt for each member that needed a retry.
@@ -163,7 +165,7 @@ impl Node {
     /// the same sequence number, so the receiver treats the second as a duplicate.
     fn send_datagram(&mut self, to: Endpoint, datagram: Datagram) {
         let Phase::InView(member) = &self.phase else { return };
-        let index = member.facts.contacts.index_of(datagram.head.recipient);
+        let index = member.facts.contacts.index_of(datagram.header.recipient);
         let is_doubted = !self.is_multiplexed
             && index.is_some_and(|index| member.channels.doubts_datagrams(&member.facts, index));
         let copy = is_doubted.then(|| Box::new(datagram.clone()));
@@ -173,7 +175,7 @@ impl Node {
     }
 
     /// The recipient, if it is a member whose streams are in doubt.
-    fn without_streams(&self, header: &Head) -> Option<(MemberId, Endpoint)> {
+    fn without_streams(&self, header: &Header) -> Option<(MemberId, Endpoint)> {
         let Phase::InView(member) = &self.phase else { return None };
         let to = member.facts.view.by_short(header.recipient)?;
         member.channels.doubts_streams(&to.id).then_some((to.id, to.endpoint))
@@ -182,7 +184,7 @@ impl Node {
     /// Sends a copy of a frame in datagrams, if streams are in doubt.
     //= docs/protocol.md#wr-13
     fn also_in_datagrams(&mut self, frame: &Frame) {
-        let Some((member, to)) = self.without_streams(&frame.head) else { return };
+        let Some((member, to)) = self.without_streams(&frame.header) else { return };
         let mut bytes = Vec::new();
         if codec::encode_frame(frame, &mut bytes).is_err() {
             return;
@@ -198,7 +200,7 @@ impl Node {
             FrameBody::Install(Installation::Changes(changes)) if changes.len() > 1 && may_split => {
                 for half in changes.chunks(changes.len().div_ceil(2)) {
                     let body = FrameBody::Install(Installation::Changes(half.to_vec()));
-                    self.also_in_datagrams(&Frame { head: frame.head.clone(), body });
+                    self.also_in_datagrams(&Frame { header: frame.header.clone(), body });
                 }
             }
             _ => self.send_in_parts(&member, bytes),
@@ -235,12 +237,12 @@ impl Node {
         if *to == self.me.id {
             return None;
         }
-        let head = Head { wire: view.wire_version(), ..self.base_header(to.short()) };
-        Some((view.member(to)?.endpoint, Box::new(Note { head, body })))
+        let header = Header { wire: view.wire_version(), ..self.base_header(to.short()) };
+        Some((view.member(to)?.endpoint, Box::new(Note { header, body })))
     }
 
     /// Returns the endpoint and next header for `to`, or `None` if it is not a member.
-    fn member_header(&mut self, to: &MemberId, counter: HeaderCounter) -> Option<(Endpoint, Head)> {
+    fn member_header(&mut self, to: &MemberId, counter: HeaderCounter) -> Option<(Endpoint, Header)> {
         let mut header = self.base_header(to.short());
         let Phase::InView(member) = &mut self.phase else { return None };
         let index = member.facts.contacts.index_of(to.short())?;
@@ -257,7 +259,7 @@ impl Node {
 
     /// Builds the header of a frame for an address or connection. It is numbered if it goes to a
     /// member.
-    fn reply_header(&mut self, recipient: ShortId) -> Head {
+    fn reply_header(&mut self, recipient: ShortId) -> Header {
         let member = match &self.phase {
             Phase::InView(member) => member.facts.view.by_short(recipient).map(|m| m.id),
             Phase::Joining(_) | Phase::Stopped(..) => None,
@@ -267,8 +269,8 @@ impl Node {
     }
 
     /// Builds a header without a sequence number or ack, as non-members get it.
-    fn base_header(&self, recipient: ShortId) -> Head {
-        let mut header = Head { sender: self.me.id.short(), recipient, ..Head::default() };
+    fn base_header(&self, recipient: ShortId) -> Header {
+        let mut header = Header { sender: self.me.id.short(), recipient, ..Header::default() };
         if let Phase::InView(member) = &self.phase {
             header.cluster = member.facts.view.cluster().tag();
             header.view = member.facts.view.id();

@@ -387,7 +387,7 @@ impl Node {
             },
             Input::Frame { frame, .. } => match &frame.body {
                 FrameBody::Coordinator(info) => self.handle_replica_response(info),
-                FrameBody::Join { seeds, .. } if frame.head.recipient == self.me.id.short() => {
+                FrameBody::Join { seeds, .. } if frame.header.recipient == self.me.id.short() => {
                     replica.founding.handle_join(self.now, seeds)
                 }
                 FrameBody::FindCoordinator { asker, asked, .. } if *asker == self.me.id => {

@@ -57,21 +57,21 @@ fn install(change: Change) -> FrameBody {
 /// A frame that shows that `from` has got datagram `number`.
 fn acking(from: u8, to: u8, view: &View, number: u64) -> Input {
     let input = frame(from, to, view, 1, FrameBody::Installed { view: view.id() });
-    with_head(input, |head| head.echo = ack(number))
+    with_header(input, |header| header.echo = ack(number))
 }
 
 /// A datagram or a frame after a change of its header.
-fn with_head(mut input: Input, change: impl FnOnce(&mut Head)) -> Input {
+fn with_header(mut input: Input, change: impl FnOnce(&mut Header)) -> Input {
     match &mut input {
-        Input::Datagram { datagram, .. } => change(&mut datagram.head),
-        Input::Frame { frame, .. } => change(&mut frame.head),
+        Input::Datagram { datagram, .. } => change(&mut datagram.header),
+        Input::Frame { frame, .. } => change(&mut frame.header),
         other => panic!("{other:?} has no header"),
     }
     input
 }
 
 fn frame(from: u8, to: u8, view: &View, number: u64, body: FrameBody) -> Input {
-    let frame = Frame { head: head(from, to, view, number), body };
+    let frame = Frame { header: header(from, to, view, number), body };
     Input::Frame { from: addr(from), reply: ReplyHandle(number), received_at: at(1_000), frame }
 }
 
@@ -80,7 +80,7 @@ fn heartbeat(from: u8, to: u8, view: &View, number: u64) -> Input {
 }
 
 fn datagram(from: u8, to: u8, view: &View, number: u64, body: DatagramBody) -> Input {
-    let datagram = Datagram { head: head(from, to, view, number), body };
+    let datagram = Datagram { header: header(from, to, view, number), body };
     Input::Datagram { from: addr(from), received_at: at(1_000), datagram }
 }
 
@@ -135,7 +135,7 @@ fn heartbeats(node: &mut Node, end: u64) -> Vec<(Timestamp, SocketAddr, u64)> {
         Output::Send { datagram: Datagram { body: DatagramBody::FindCoordinator { .. }, .. }, .. } => None,
         Output::Send { to, datagram } => {
             assert_eq!(datagram.body, DatagramBody::Heartbeat { answers: Answers::Nothing });
-            Some((when, to, datagram.head.number))
+            Some((when, to, datagram.header.number))
         }
         _ => None,
     };
@@ -186,7 +186,7 @@ fn a_restart_of_the_seeds_is_no_removal() {
             let Some(seat) = (1..3).find(|seat| addr(*seat) == to) else { continue };
             let successor = ClusterInfo { seat: Some(seat), asked, ..stranger(seat + 10) };
             let datagram =
-                Datagram { head: Head::default(), body: DatagramBody::Coordinator(Box::new(successor)) };
+                Datagram { header: Header::default(), body: DatagramBody::Coordinator(Box::new(successor)) };
             outputs.extend(reply(
                 &mut node,
                 millis,
@@ -304,7 +304,7 @@ fn only_the_first_heartbeat_is_answered() {
     let (mut node, view) = settled(1);
     let first = reply(&mut node, 1_010, heartbeat(0, 1, &view, 1));
     let [Output::Send { to, datagram }] = first.as_slice() else { panic!("{first:?}") };
-    assert_eq!((*to, datagram.head.echo.map(|echo| echo.number)), (addr(0), Some(1)));
+    assert_eq!((*to, datagram.header.echo.map(|echo| echo.number)), (addr(0), Some(1)));
     assert_eq!(reply(&mut node, 1_020, heartbeat(0, 1, &view, 2)), []);
 }
 
@@ -350,14 +350,14 @@ fn an_accepted_change_without_install_is_unfinished() {
 //= docs/protocol.md#st-3
 fn accepting_ones_own_expulsion_isolates_first() {
     let (mut node, view) = settled(2);
-    reply(&mut node, 1_010, with_head(heartbeat(0, 2, &view, 1), |head| head.echo = ack(1)));
+    reply(&mut node, 1_010, with_header(heartbeat(0, 2, &view, 1), |header| header.echo = ack(1)));
     let change = Change { expelled: vec![expelled(2)], ..Change::empty(&view, id(0)) };
     let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change };
     let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, proposal));
     let [Output::Event(Event::Isolated(_)), Output::SendStream { frame, .. }] = said.as_slice() else {
         panic!("{said:?}")
     };
-    assert!(matches!(frame.body, FrameBody::Accepted { .. }) && frame.head.flags.isolated, "{frame:?}");
+    assert!(matches!(frame.body, FrameBody::Accepted { .. }) && frame.header.flags.isolated, "{frame:?}");
 }
 
 #[test]
@@ -389,7 +389,7 @@ fn a_verifier_hears_an_overtaken_checker() {
 //= docs/protocol.md#wr-4
 fn strangers_get_no_more_bytes_than_they_sent() {
     let (mut node, view) = settled(1);
-    // With a change accepted, heads are longer than the stranger's.
+    // With a change accepted, headers are longer than the stranger's.
     let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change: Change::empty(&view, id(0)) };
     reply(&mut node, 1_010, frame(0, 1, &view, 1, proposal));
     let stranger = heartbeat(9, 1, &view, 1);
@@ -403,7 +403,7 @@ fn strangers_get_no_more_bytes_than_they_sent() {
 
 /// Forges a frame as a stranger would, since numbers can't be set here.
 fn with_last_number(view: &View) -> FrameBody {
-    let encoded = |body| encoded_frame(&Frame { head: head(0, 1, view, 1), body });
+    let encoded = |body| encoded_frame(&Frame { header: header(0, 1, view, 1), body });
     let mut bytes = encoded(whole(view));
     // The kind of the frame, the variant of the installation, the number.
     let index = encoded(FrameBody::ViewRequest { held: ViewId::NONE }).len() - 2 + 2;
@@ -488,7 +488,7 @@ fn what_is_dropped_unread_has_a_cause() {
     assert_eq!(dropped(heartbeat(0, 1, &view, 6)), None);
     assert_eq!(dropped(heartbeat(0, 2, &view, 7)), Some("other_recipient"));
     assert_eq!(dropped(heartbeat(1, 1, &view, 7)), Some("other_recipient"));
-    let foreign = with_head(heartbeat(0, 1, &view, 7), |head| head.cluster = OTHER.tag());
+    let foreign = with_header(heartbeat(0, 1, &view, 7), |header| header.cluster = OTHER.tag());
     assert_eq!(dropped(foreign), Some("other_cluster"));
     let request = || FrameBody::ViewRequest { held: view.id() };
     assert_eq!(dropped(frame(0, 1, &view, 1, request())), None);
@@ -507,7 +507,7 @@ fn a_leaver_waits_for_a_majority_to_know() {
     drain(&mut node);
     let answers = |node: &mut Node, number, leaving| {
         let asked = frame(2, 1, &view, number, FrameBody::ViewRequest { held: view.id() });
-        let asked = with_head(asked, |head| head.flags.leaving = leaving);
+        let asked = with_header(asked, |header| header.flags.leaving = leaving);
         reply(node, 1_030, asked).into_iter().filter_map(sent_back).collect::<Vec<_>>()
     };
     // Only this member is known to hold it, one of two seats left of three.

@@ -32,10 +32,10 @@ impl Fixture {
         for other in others {
             let n = other.as_bytes()[0];
             let flags = Flags { isolated: isolated == Some(n), ..Flags::default() };
-            let head = Head { flags, ..head(n, 0, &self.facts.view, millis) };
-            self.facts.contacts.hear(&head, at(millis));
+            let header = Header { flags, ..header(n, 0, &self.facts.view, millis) };
+            self.facts.contacts.hear(&header, at(millis));
             if flags.isolated {
-                self.tracker.handle_isolated(&self.facts, other, head.view);
+                self.tracker.handle_isolated(&self.facts, other, header.view);
             }
         }
     }

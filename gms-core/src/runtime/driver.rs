@@ -403,7 +403,7 @@ impl Driver {
                 };
                 counters.datagrams_received.add_one(datagram.body.name());
                 if matches!(datagram.body, DatagramBody::Heartbeat { .. }) {
-                    counters.measures.record_heartbeat(from, &datagram.head, received_at);
+                    counters.measures.record_heartbeat(from, &datagram.header, received_at);
                 }
                 // A member with a seat is a voter. It may raise its priority if many join at once.
                 if self.engine.node().me().seat.is_some() {

@@ -82,10 +82,10 @@ impl ContactIsFirstHand {
     /// Whether this message could be mistaken for a contact, because it is stale or hearsay.
     fn is_doubtful(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> bool {
         let StepKind::ReceivedDatagram { datagram, .. } = kind else { return false };
-        let Some(from) = look.member_of(by, datagram.head.sender) else { return false };
+        let Some(from) = look.member_of(by, datagram.header.sender) else { return false };
         let newest = self.newest.entry((by, from)).or_default();
-        let is_stale = datagram.head.number <= *newest;
-        *newest = datagram.head.number.max(*newest);
+        let is_stale = datagram.header.number <= *newest;
+        *newest = datagram.header.number.max(*newest);
         is_stale || matches!(datagram.body, DatagramBody::FinalCheckPassed { .. })
     }
 }

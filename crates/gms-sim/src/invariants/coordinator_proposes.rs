@@ -75,7 +75,7 @@ impl Observer for CoordinatorProposes {
         match kind {
             StepKind::SentFrame { frame, .. } => match &frame.body {
                 FrameBody::RequestAccept { ballot, change } => {
-                    self.proposed(look, by, frame.head.cluster, (*ballot, change))
+                    self.proposed(look, by, frame.header.cluster, (*ballot, change))
                 }
                 FrameBody::RequestPromise { ballot, .. } if ballot.round == 0 => {
                     Err(format!("{} asked for promises in round 0", look.processes[by].member().name))

@@ -81,7 +81,7 @@ impl Observer for HealthyStay {
             StepKind::SentFrame { frame, .. } => {
                 if let FrameBody::RequestRemovalVote { base, members, .. } = &frame.body {
                     for target in members {
-                        let key = (frame.head.cluster, *base, target.member);
+                        let key = (frame.header.cluster, *base, target.member);
                         self.asked.entry(key).or_insert(look.now);
                     }
                 }

@@ -31,11 +31,11 @@ impl LeaversLeaveLast {
     /// Checks a message from process `by`, if it tells the recipient that its leave is decided.
     fn sent(&mut self, look: Look<'_>, by: usize, frame: &Frame) -> Result<(), String> {
         let FrameBody::Install(Installation::Changes(changes)) = &frame.body else { return Ok(()) };
-        let Some(to) = look.truth.process_of_short(frame.head.recipient) else { return Ok(()) };
+        let Some(to) = look.truth.process_of_short(frame.header.recipient) else { return Ok(()) };
         let leaver = look.processes[to].member();
         let lets_go = changes.iter().find(|decided| decided.change.left.contains(&leaver.id));
         let Some(decided) = lets_go else { return Ok(()) };
-        let next = self.views.get(frame.head.cluster, decided.change.makes()).ok_or(Exemption::Unobserved);
+        let next = self.views.get(frame.header.cluster, decided.change.makes()).ok_or(Exemption::Unobserved);
         // A sender that is leaving too releases the others when its own leave times out.
         let case = Exemption::SenderLeaves.when(look.processes[by].is_leaving).and(next);
         let Some(next) = self.tally.admit(case) else { return Ok(()) };
@@ -74,7 +74,7 @@ impl Observer for LeaversLeaveLast {
 
 #[cfg(test)]
 mod tests {
-    use gms_core::protocol::message::{Decided, Head};
+    use gms_core::protocol::message::{Decided, Header};
     use gms_core::view::Change;
 
     use super::super::testing::{first, formed, id, installed, view};
@@ -87,15 +87,15 @@ mod tests {
         let change = Change { left: vec![id(&world, 3)], ..Change::empty(&base, id(&world, 0)) };
         let next = installed(&base, &change);
         let digest = base.apply(&change).unwrap().digest();
-        let head = Head {
+        let header = Header {
             cluster: base.cluster().tag(),
             recipient: id(&world, 3).short(),
             view: base.id(),
             number: 1,
-            ..Head::default()
+            ..Header::default()
         };
         let body = FrameBody::Install(Installation::Changes(vec![Decided { change, digest }]));
-        let frame = Frame { head, body };
+        let frame = Frame { header, body };
         let mut observer = LeaversLeaveLast::default();
         for process in 0..4 {
             observer.step(look, process, &StepKind::Event(&first(&base))).unwrap();

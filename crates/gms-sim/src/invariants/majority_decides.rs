@@ -75,7 +75,7 @@ impl Observer for MajorityDecides {
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         match kind {
             StepKind::SentFrame { frame, .. } => {
-                let (cluster, me) = (frame.head.cluster, look.processes[by].member().id);
+                let (cluster, me) = (frame.header.cluster, look.processes[by].member().id);
                 match &frame.body {
                     FrameBody::RequestAccept { ballot, change } => {
                         self.proposals.note((cluster, change.base, *ballot), (change.digest(), me));

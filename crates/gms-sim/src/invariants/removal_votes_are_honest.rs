@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use gms_core::evidence::Verdict;
 use gms_core::member::ClusterTag;
-use gms_core::protocol::message::{FrameBody, Head};
+use gms_core::protocol::message::{FrameBody, Header};
 use gms_core::trace::StepKind;
 use gms_core::view::ViewId;
 use gms_core::{Event, MemberId, Timestamp};
@@ -48,8 +48,8 @@ pub(crate) struct RemovalVotesAreHonest {
 
 impl RemovalVotesAreHonest {
     /// Records the echo in a header that `by` sends. Fails if `by` has voted to remove the recipient.
-    fn said(&mut self, look: Look<'_>, by: usize, head: &Head) -> Result<(), String> {
-        let (Some(echo), Some(to)) = (head.echo, look.truth.process_of_short(head.recipient)) else {
+    fn said(&mut self, look: Look<'_>, by: usize, header: &Header) -> Result<(), String> {
+        let (Some(echo), Some(to)) = (header.echo, look.truth.process_of_short(header.recipient)) else {
             return Ok(());
         };
         let process = &look.processes[by];
@@ -57,11 +57,11 @@ impl RemovalVotesAreHonest {
         let newest = self.echoed.entry((by, to)).or_insert(read_at);
         *newest = read_at.max(*newest);
         let subject = look.processes[to].member();
-        if self.granted.contains_key(&(head.cluster, head.view, by, subject.id)) {
+        if self.granted.contains_key(&(header.cluster, header.view, by, subject.id)) {
             let (me, name) = (&process.member().name, &subject.name);
             return Err(format!(
                 "{me} echoed {name}, for whose removal from view {} it had voted",
-                head.view
+                header.view
             ));
         }
         Ok(())
@@ -129,9 +129,9 @@ impl Observer for RemovalVotesAreHonest {
                 }
                 Ok(())
             }
-            StepKind::SentDatagram { datagram, .. } => self.said(look, by, &datagram.head),
+            StepKind::SentDatagram { datagram, .. } => self.said(look, by, &datagram.header),
             StepKind::SentFrame { frame, .. } => {
-                let cluster = frame.head.cluster;
+                let cluster = frame.header.cluster;
                 match &frame.body {
                     FrameBody::RemovalVote { base, member, .. } => {
                         self.granted(look, by, (cluster, *base, *member))?
@@ -143,7 +143,7 @@ impl Observer for RemovalVotesAreHonest {
                     }
                     _ => {}
                 }
-                self.said(look, by, &frame.head)
+                self.said(look, by, &frame.header)
             }
             _ => Ok(()),
         }
@@ -159,14 +159,14 @@ mod tests {
     use super::*;
     use crate::scenario::Fault;
 
-    fn head(cluster: ClusterTag, view: ViewId, recipient: ShortId) -> Head {
-        Head {
+    fn header(cluster: ClusterTag, view: ViewId, recipient: ShortId) -> Header {
+        Header {
             cluster,
             recipient,
             view,
             number: 1,
             echo: Some(Echo { number: 1, age_us: 0 }),
-            ..Head::default()
+            ..Header::default()
         }
     }
 
@@ -186,7 +186,7 @@ mod tests {
         let mut world = formed(3);
         let base = view(&world);
         let vote = (base.cluster().tag(), base.id(), id(&world, 2));
-        let echo = head(base.cluster().tag(), base.id(), id(&world, 2).short());
+        let echo = header(base.cluster().tag(), base.id(), id(&world, 2).short());
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 13 / 10);
         let mut observer = RemovalVotesAreHonest::default();

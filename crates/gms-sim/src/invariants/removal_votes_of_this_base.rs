@@ -48,7 +48,7 @@ impl Observer for RemovalVotesOfThisBase {
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
-        let cluster = frame.head.cluster;
+        let cluster = frame.header.cluster;
         match &frame.body {
             FrameBody::RemovalVote { base, member, .. } => {
                 self.granted.note((cluster, *base, *member, look.processes[by].member().id), ());

@@ -87,7 +87,7 @@ impl Observer for VerdictsFollow {
             StepKind::ReceivedDatagram { datagram, .. } => {
                 // The checker rightly ignores a verifier that has left the cluster meanwhile.
                 if let DatagramBody::VerifyReply { check, suspect, finding: Finding::Alive } = &datagram.body
-                    && look.member_of(by, datagram.head.sender).is_some()
+                    && look.member_of(by, datagram.header.sender).is_some()
                     && let Some(asked) = self.asked.get_mut(&(by, *suspect)).filter(|a| a.0 == *check)
                 {
                     asked.1 = true;

@@ -49,7 +49,7 @@ impl Observer for VotersKnow {
 
     fn step(&mut self, look: Look<'_>, by: usize, kind: &StepKind<'_>) -> Result<(), String> {
         let StepKind::SentFrame { frame, .. } = kind else { return Ok(()) };
-        let cluster = frame.head.cluster;
+        let cluster = frame.header.cluster;
         match &frame.body {
             FrameBody::RequestAccept { ballot, change }
                 if !change.crashed.is_empty() || !change.expelled.is_empty() =>

@@ -54,7 +54,7 @@ pub struct Link {
 /// The largest allowed delay or tail. No run is longer, and sums of such delays can't overflow.
 const DELAY_MAX: Duration = Duration::from_hours(1_000);
 /// The size of the IPv4 and UDP headers together.
-pub(crate) const HEADS_BYTES: usize = 28;
+pub(crate) const HEADERS_BYTES: usize = 28;
 
 /// Deserializes a share, written as `0.02` or `"2%"`.
 pub(crate) fn share<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
@@ -166,7 +166,7 @@ impl Link {
 
     /// Whether a datagram of `bytes` is too large.
     pub(crate) fn is_too_large(&self, bytes: usize) -> bool {
-        self.mtu.is_some_and(|mtu| bytes + HEADS_BYTES > mtu as usize)
+        self.mtu.is_some_and(|mtu| bytes + HEADERS_BYTES > mtu as usize)
     }
 
     /// What a connection does with a frame of `bytes`.

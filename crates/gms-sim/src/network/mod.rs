@@ -19,7 +19,7 @@ use gms_core::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use handshakes::Handshakes;
-pub(crate) use link::HEADS_BYTES;
+pub(crate) use link::HEADERS_BYTES;
 pub use link::Link;
 pub(crate) use mild::{MILD_LOSS, Place};
 
@@ -317,7 +317,7 @@ impl Network {
     /// Time that a packet waits in the sender's interface.
     fn queue_up(&mut self, now: Timestamp, from: Host, bytes: usize, bandwidth: u64) -> Duration {
         let host = &mut self.hosts[from];
-        let nanos = (bytes + HEADS_BYTES) as u64 * 1_000_000_000 / bandwidth;
+        let nanos = (bytes + HEADERS_BYTES) as u64 * 1_000_000_000 / bandwidth;
         let sent_at = host.egress_free_at.max(now) + Duration::from_nanos(nanos);
         host.egress_free_at = sent_at;
         sent_at.since(now)

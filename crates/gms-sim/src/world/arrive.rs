@@ -158,7 +158,8 @@ impl World {
                 self.recycle(bytes);
                 if let Some(since) = self.processes[index].deceived_since() {
                     let ran = |p: &Process| p.is_running() && p.runs_since <= since;
-                    let sender = self.processes.iter().find(|p| p.member.id.short() == datagram.head.sender);
+                    let sender =
+                        self.processes.iter().find(|p| p.member.id.short() == datagram.header.sender);
                     let sender_ran = sender.is_some_and(ran);
                     self.processes[index].reads(&datagram, at, sender_ran);
                 }

@@ -21,7 +21,7 @@ const KEY: &str = "gms-key-1:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 /// The first byte of an encrypted datagram.
 const LEAD: u8 = 0x21;
 /// The size of the header: that byte, the key's fingerprint, the sender's salt and a counter.
-const HEAD_BYTES: usize = 15;
+const HEADER_BYTES: usize = 15;
 
 /// The keys between one receiver and its peers. A peer's salt is its number plus one.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl Cipher {
     /// Encrypts `message`, and appends the datagram to `out`.
     pub(super) fn seal(&mut self, peer: usize, message: &[u8], out: &mut Vec<u8>) {
         self.sealed += 1;
-        let (count, body) = (self.sealed.to_be_bytes(), out.len() + HEAD_BYTES);
+        let (count, body) = (self.sealed.to_be_bytes(), out.len() + HEADER_BYTES);
         for part in [&[LEAD][..], &self.fingerprint, &salt(peer), &count, message] {
             out.extend_from_slice(part);
         }
@@ -73,8 +73,8 @@ impl Cipher {
 
     /// Returns the message, if the datagram is authentic.
     pub(super) fn open<'a>(&self, datagram: &'a mut [u8]) -> Option<&'a mut [u8]> {
-        let (head, body) = datagram.split_first_chunk_mut::<HEAD_BYTES>()?;
-        let [_, _, _, salt @ .., a, b, c, d] = *head;
+        let (header, body) = datagram.split_first_chunk_mut::<HEADER_BYTES>()?;
+        let [_, _, _, salt @ .., a, b, c, d] = *header;
         let peer = usize::try_from(u64::from_be_bytes(salt)).ok()?.checked_sub(1)?;
         self.keys.get(peer)?.open_in_place(nonce([a, b, c, d]), Aad::empty(), body).ok()
     }

@@ -221,7 +221,7 @@ impl Member {
             stage.node.step(stage.now, Input::Timeout);
             // The node's own heartbeats are discarded, but the fake members still acknowledge them.
             let mut number = 0;
-            if stage.drain(|_, datagram| number = datagram.head.number) > 0 {
+            if stage.drain(|_, datagram| number = datagram.header.number) > 0 {
                 self.load.hear(number);
             }
         }

@@ -146,7 +146,7 @@ impl Sender {
                 let (begun, cpu) = (now(), thread_cpu());
                 let mut number = 0;
                 let count = self.stage.round(|to, datagram| {
-                    number = datagram.head.number;
+                    number = datagram.header.number;
                     batch.add(to, datagram);
                 });
                 batch.send(&transport).await?;

@@ -104,8 +104,8 @@ impl Member {
         for arrival in arrived.drain(..) {
             let Incoming::Datagram { from, received_at, bytes } = arrival else { continue };
             let datagram = decode_datagram(&bytes)?;
-            answer.head.recipient = datagram.head.sender;
-            answer.head.echo = Some(Echo { number: datagram.head.number, age_us: 0 });
+            answer.header.recipient = datagram.header.sender;
+            answer.header.echo = Some(Echo { number: datagram.header.number, age_us: 0 });
             let input = Input::Datagram { from, received_at: received_at.min(stage.now), datagram };
             stage.node.step(stage.now, input);
             if stage.node.dropped().is_none() {
@@ -115,7 +115,7 @@ impl Member {
             }
         }
         stage.node.step(stage.now, Input::Timeout);
-        stage.drain(|_, datagram| answer.head.number = datagram.head.number);
+        stage.drain(|_, datagram| answer.header.number = datagram.header.number);
         let (count, bytes) = (answers.len() as u64, Bytes::from(buffer));
         outgoing.extend(answers.drain(..).map(|(to, range)| Outgoing { to, bytes: bytes.slice(range) }));
         transport.send(outgoing).await?;
@@ -138,7 +138,7 @@ mod tests {
         let mut member = Member::new(mine, vec![peer.endpoint().addr, to, address(2)]);
         let valid = member.stage.heartbeat(0, FIRST_NUMBER);
         let mut foreign = valid.clone();
-        (foreign.head.cluster, foreign.head.number) = (Default::default(), 7);
+        (foreign.header.cluster, foreign.header.number) = (Default::default(), 7);
         for (datagram, count) in [(foreign, 0), (valid, 1)] {
             let mut bytes = Vec::new();
             encode_datagram(&datagram, &mut bytes).unwrap();
@@ -148,6 +148,6 @@ mod tests {
         let mut arrived = Vec::new();
         peer.receive(&mut arrived).await.unwrap();
         let [Incoming::Datagram { bytes, .. }] = &arrived[..] else { panic!("{arrived:?}") };
-        assert_eq!(decode_datagram(bytes).unwrap().head.echo.unwrap().number, FIRST_NUMBER);
+        assert_eq!(decode_datagram(bytes).unwrap().header.echo.unwrap().number, FIRST_NUMBER);
     }
 }

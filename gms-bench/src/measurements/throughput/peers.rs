@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use gms_core::clock;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
-use gms_core::protocol::message::{Datagram, Echo, Head};
+use gms_core::protocol::message::{Datagram, Echo, Header};
 use gms_core::transport::{Incoming, Outgoing, Transport, TransportError};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -39,7 +39,7 @@ impl Peers {
         member: SocketAddr,
     ) -> Result<Self, Box<dyn Error>> {
         // It names no cluster, so the node drops any copy that comes late.
-        let hello = Datagram { head: Head::default(), ..Stage::of(3).heartbeat(0, FIRST_NUMBER) };
+        let hello = Datagram { header: Header::default(), ..Stage::of(3).heartbeat(0, FIRST_NUMBER) };
         for some in transports.chunks(DIALS_AT_ONCE) {
             let dials = JoinSet::from_iter(some.iter().map(|it| dial(Arc::clone(it), member, hello.clone())));
             let results = timeout(CONNECT_MAX, dials.join_all()).await;
@@ -81,23 +81,23 @@ async fn beat(
 ) -> Result<(), TransportError> {
     loop {
         send(&*peer, to, &heartbeat).await?;
-        if let Ok(answer) = timeout(LOST_AFTER, answer_to(&*peer, &heartbeat.head)).await {
-            heartbeat.head.echo = Some(Echo { number: answer?.head.number, age_us: 0 });
+        if let Ok(answer) = timeout(LOST_AFTER, answer_to(&*peer, &heartbeat.header)).await {
+            heartbeat.header.echo = Some(Echo { number: answer?.header.number, age_us: 0 });
         }
-        heartbeat.head.number += 1;
+        heartbeat.header.number += 1;
     }
 }
 
 /// Waits for the answer that acks `sent`. A late answer must not start a second heartbeat.
-async fn answer_to(peer: &dyn Transport, sent: &Head) -> Result<Datagram, TransportError> {
+async fn answer_to(peer: &dyn Transport, sent: &Header) -> Result<Datagram, TransportError> {
     let decode = |arrival| match arrival {
         Incoming::Datagram { bytes, .. } => decode_datagram(&bytes).ok(),
         _ => None,
     };
     let acks = |answer: &Datagram| {
         // The bare loop returns the heartbeat itself.
-        let is_returned = answer.head == *sent;
-        is_returned || answer.head.echo.is_some_and(|echo| echo.number == sent.number)
+        let is_returned = answer.header == *sent;
+        is_returned || answer.header.echo.is_some_and(|echo| echo.number == sent.number)
     };
     loop {
         let mut arrived = Vec::new();

@@ -155,7 +155,8 @@ fn events_and_trace_lines_keep_their_fields() {
         for line in fs::read_to_string(trace).unwrap().lines() {
             let mut line: Value = serde_json::from_str(line).unwrap();
             if line["message"].is_string() && !is_recording() {
-                // One function writes the head of every message, and which ones a flagged member sends is chance.
+                // One function writes the header of every message, and which ones a flagged member sends is
+                // chance.
                 flags = line.get("flags").cloned().or(flags);
                 flags.iter().for_each(|flags| line["flags"] = flags.clone());
             }

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use crate::message::{Echo, Flags, Head};
+use crate::message::{Echo, Flags, Header};
 use crate::time::Timestamp;
 use crate::view::{DigestTag, ViewId};
 
@@ -172,7 +172,7 @@ impl Exchange {
     }
 
     /// Records the ack in `header`, and returns what it proves.
-    pub(super) fn handle_ack(&mut self, header: &Head, installed: ViewId, at: Timestamp) -> Option<Proof> {
+    pub(super) fn handle_ack(&mut self, header: &Header, installed: ViewId, at: Timestamp) -> Option<Proof> {
         let ack = header.echo?;
         let known = ack.number > self.before_first
             && ack.number <= self.last_number

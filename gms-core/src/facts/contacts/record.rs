@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::member::MemberId;
-use crate::message::{Answers, Echo, Flags, Head};
+use crate::message::{Answers, Echo, Flags, Header};
 use crate::time::Timestamp;
 use crate::view::ViewId;
 use crate::view::reach::POLL_INTERVALS;
@@ -266,7 +266,7 @@ impl Record {
     //= docs/protocol.md#fd-3
     pub(crate) fn handle_datagram(
         &mut self,
-        header: &Head,
+        header: &Header,
         installed: ViewId,
         answers: Answers,
         received_at: Timestamp,
@@ -281,7 +281,7 @@ impl Record {
     /// Records a frame from the peer. Frames are numbered separately from datagrams.
     pub(crate) fn handle_frame(
         &mut self,
-        header: &Head,
+        header: &Header,
         installed: ViewId,
         received_at: Timestamp,
     ) -> Contact {
@@ -291,7 +291,7 @@ impl Record {
 
     fn handle_header(
         &mut self,
-        header: &Head,
+        header: &Header,
         installed: ViewId,
         answers: Answers,
         fresh: bool,

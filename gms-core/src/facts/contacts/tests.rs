@@ -1,8 +1,8 @@
 use super::*;
 use crate::testing::*;
 
-fn head(from: u8, number: u64) -> Head {
-    crate::testing::head(from, 0, &view_of(3), number)
+fn header(from: u8, number: u64) -> Header {
+    crate::testing::header(from, 0, &view_of(3), number)
 }
 
 fn contacts() -> Contacts {
@@ -31,7 +31,7 @@ fn a_change_gives_the_same_records_as_the_whole_view() {
 //= docs/protocol.md#fd-1
 fn a_datagram_is_contact_when_it_was_read() {
     let mut contacts = contacts();
-    let contact = contacts.hear(&head(1, 1), at(70));
+    let contact = contacts.hear(&header(1, 1), at(70));
     assert!(contact.counts);
     assert_eq!(contacts.at(1).last_contact(), at(70));
     assert_eq!(contacts.at(1).real_last_contact(), Some(at(70)));
@@ -42,9 +42,9 @@ fn a_datagram_is_contact_when_it_was_read() {
 //= docs/protocol.md#fd-3
 fn an_old_number_is_no_contact() {
     let mut contacts = contacts();
-    contacts.hear(&head(1, 5), at(10));
+    contacts.hear(&header(1, 5), at(10));
     for number in [5, 4, 0] {
-        let contact = contacts.hear(&head(1, number), at(90));
+        let contact = contacts.hear(&header(1, number), at(90));
         assert!(!contact.fresh, "number {number}");
         assert!(!contact.counts, "number {number}");
     }
@@ -63,7 +63,7 @@ fn numbers_go_on_when_a_member_comes_in_again() {
     assert_eq!(contacts.at_mut(2).next_number(at(50)), 3);
     assert_eq!(contacts.at_mut(1).next_number(at(50)), 1, "it stayed");
     let proof = |contacts: &mut Contacts, number, echo| {
-        contacts.hear(&Head { echo, ..head(2, number) }, at(60)).proof.map(|proof| proof.sent)
+        contacts.hear(&Header { echo, ..header(2, number) }, at(60)).proof.map(|proof| proof.sent)
     };
     assert_eq!(proof(&mut contacts, 1, ack(2)), None, "that went to the first one");
     assert_eq!(proof(&mut contacts, 2, ack(3)), Some(at(50)));
@@ -74,18 +74,18 @@ fn numbers_go_on_when_a_member_comes_in_again() {
 //= docs/protocol.md#fd-3
 fn an_old_number_stays_old_when_its_sender_comes_in_again() {
     let mut contacts = contacts();
-    contacts.hear(&Head { view: ViewId(9), ..head(2, 4) }, at(10));
+    contacts.hear(&Header { view: ViewId(9), ..header(2, 4) }, at(10));
     contacts.install(&view_of(2), at(30));
     contacts.install(&view_of(3), at(40));
-    assert!(!contacts.hear(&head(2, 4), at(50)).counts);
-    assert!(contacts.hear(&head(2, 5), at(60)).counts);
+    assert!(!contacts.hear(&header(2, 4), at(50)).counts);
+    assert!(contacts.hear(&header(2, 5), at(60)).counts);
 }
 
 #[test]
 fn isolated_and_sick_members_are_acked_only() {
     for flags in [Flags { isolated: true, ..Flags::default() }, Flags { sick: true, ..Flags::default() }] {
         let mut contacts = contacts();
-        let contact = contacts.hear(&Head { flags, ..head(1, 3) }, at(40));
+        let contact = contacts.hear(&Header { flags, ..header(1, 3) }, at(40));
         assert!(contact.fresh);
         assert!(!contact.counts);
         assert_eq!(contacts.at(1).real_last_contact(), None);
@@ -97,18 +97,18 @@ fn isolated_and_sick_members_are_acked_only() {
 #[test]
 fn streams_have_numbers_of_their_own() {
     let mut contacts = contacts();
-    contacts.hear(&head(1, 9), at(10));
-    let contact = contacts.handle_frame(1, &head(1, 1), at(20));
+    contacts.hear(&header(1, 9), at(10));
+    let contact = contacts.handle_frame(1, &header(1, 1), at(20));
     assert!(contact.counts);
-    assert!(!contacts.handle_frame(1, &head(1, 1), at(30)).counts);
+    assert!(!contacts.handle_frame(1, &header(1, 1), at(30)).counts);
 }
 
 #[test]
 fn an_ack_proves_when_a_datagram_was_sent() {
     let mut contacts = contacts();
     let number = contacts.at_mut(1).next_number(at(100));
-    let head = Head { echo: Some(Echo { number, age_us: 1_000 }), ..head(1, 1) };
-    let contact = contacts.hear(&head, at(103));
+    let header = Header { echo: Some(Echo { number, age_us: 1_000 }), ..header(1, 1) };
+    let contact = contacts.hear(&header, at(103));
     assert_eq!(contact.sent_after(), Some(at(100)));
     assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(2)), Some(at(100)));
     assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(3)), None);
@@ -121,7 +121,7 @@ fn an_ack_proves_when_a_datagram_was_sent() {
 fn an_ack_of_nothing_sent_proves_nothing() {
     let mut contacts = contacts();
     contacts.at_mut(1).next_number(at(100));
-    let forged = Head { echo: ack(2), ..head(1, 1) };
+    let forged = Header { echo: ack(2), ..header(1, 1) };
     assert_eq!(contacts.hear(&forged, at(101)).sent_after(), None);
     assert_eq!(contacts.at(1).acked(|_| true), None);
 }
@@ -130,7 +130,7 @@ fn an_ack_of_nothing_sent_proves_nothing() {
 //= docs/protocol.md#fd-26
 fn a_pause_moves_the_last_contact_until_now() {
     let mut contacts = contacts();
-    contacts.hear(&head(1, 1), at(100));
+    contacts.hear(&header(1, 1), at(100));
     contacts.handle_pause(at(1_000), Duration::from_millis(300));
     assert_eq!(contacts.at(1).last_contact(), at(400));
     assert_eq!(contacts.at(1).real_last_contact(), Some(at(100)));
@@ -142,7 +142,7 @@ fn a_pause_moves_the_last_contact_until_now() {
 //= docs/protocol.md#fd-5
 fn records_outlive_a_view_change() {
     let mut contacts = contacts();
-    contacts.hear(&head(2, 7), at(50));
+    contacts.hear(&header(2, 7), at(50));
     let (base, joined) = (view_of(3), vec![member(9).into()]);
     contacts.install(&base.apply(&Change { joined, ..leaving(&base, &[1]) }).unwrap(), at(80));
     assert_eq!(contacts.index_of(id(1).short()), None);
@@ -180,7 +180,7 @@ fn the_newest_32_send_times_are_known() {
         assert_eq!(contacts.at_mut(1).next_number(at(n)), n);
     }
     let mut acked = |number: u64, carrier: u64| {
-        contacts.hear(&Head { echo: ack(number), ..head(1, carrier) }, at(200)).sent_after()
+        contacts.hear(&Header { echo: ack(number), ..header(1, carrier) }, at(200)).sent_after()
     };
     assert_eq!(acked(68, 1), None, "33 numbers back");
     assert_eq!(acked(69, 2), Some(at(69)));
@@ -213,7 +213,7 @@ fn overtaken_datagrams_are_not_lost() {
     for first in (1..100).step_by(4) {
         // Of four, one is lost. Another is overtaken, and comes twice.
         for number in [first, first + 2, first + 1, first + 1] {
-            contacts.hear(&head(1, number), at(first));
+            contacts.hear(&header(1, number), at(first));
         }
     }
     assert_eq!(contacts.at(1).link().loss_in(), 0.25);
@@ -222,10 +222,10 @@ fn overtaken_datagrams_are_not_lost() {
 #[test]
 fn an_outage_loses_only_its_heartbeats() {
     let mut contacts = contacts();
-    contacts.hear(&head(1, 1), at(0));
+    contacts.hear(&header(1, 1), at(0));
     // One heartbeat and four requests are missing.
     for round in 2..=20 {
-        contacts.hear(&head(1, round + 5), at(round * 200));
+        contacts.hear(&header(1, round + 5), at(round * 200));
     }
     assert_eq!(contacts.at(1).link().loss_in(), 0.05);
 }
@@ -243,7 +243,7 @@ fn an_ack_read_late_shows_no_loss() {
             } else {
                 Echo { number, age_us: 79_000 }
             };
-            contacts.hear(&Head { echo: Some(echo), ..head(1, round) }, at(round * 200 + 80));
+            contacts.hear(&Header { echo: Some(echo), ..header(1, round) }, at(round * 200 + 80));
         }
         assert_eq!(contacts.at(1).link().loss_out(), loss);
     }
@@ -257,7 +257,7 @@ fn acks_of_later_views_evict_none_that_the_lease_needs() {
     for view in [1, 3, 4, 5, 6, 7, 8] {
         let number = contacts.at_mut(1).next_number(at(view));
         let echo = Some(Echo { number, age_us: 0 });
-        contacts.hear(&Head { view: ViewId(view), echo, ..head(1, view) }, at(view));
+        contacts.hear(&Header { view: ViewId(view), echo, ..header(1, view) }, at(view));
     }
     let is_kept = |view: &u64| contacts.at(1).acked(|shown| shown.view == ViewId(*view)).is_some();
     assert_eq!(Vec::from_iter((1..=8).filter(is_kept)), [1, 3, 4, 5, 8]);

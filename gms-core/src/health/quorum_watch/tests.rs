@@ -76,9 +76,9 @@ fn isolated_seeds_are_heard_too() {
     let mut facts = Facts::of(view_of(3), 0);
     let span = Duration::from_millis(400);
     assert!(!hears_majority(facts.at(100), span));
-    let mut head = head(1, 0, &facts.view, 1);
-    head.flags.isolated = true;
-    facts.contacts.hear(&head, at(200));
+    let mut header = header(1, 0, &facts.view, 1);
+    header.flags.isolated = true;
+    facts.contacts.hear(&header, at(200));
     assert!(hears_majority(facts.at(600), span));
     assert!(!hears_majority(facts.at(601), span));
 }

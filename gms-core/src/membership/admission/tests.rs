@@ -18,7 +18,7 @@ impl World {
         let mut facts = Facts::of(view, 0);
         // Every member of the view speaks once.
         for (place, m) in facts.view.records().enumerate() {
-            facts.contacts.handle_frame(place, &head(m.id.as_bytes()[0], 0, &facts.view, 1), at(0));
+            facts.contacts.handle_frame(place, &header(m.id.as_bytes()[0], 0, &facts.view, 1), at(0));
         }
         Self { facts, admission: Admission::new(3), out: Outbox::default(), host: None }
     }
@@ -81,7 +81,7 @@ impl World {
     /// A heartbeat of a member arrives that shows what was sent to it at `sent`.
     fn answer(&mut self, now: u64, n: u8, sent: u64) {
         let echo = ack(self.facts.contacts.send(n, at(sent)));
-        self.facts.contacts.hear(&Head { echo, ..head(n, 0, &self.facts.view, now + 1) }, at(now));
+        self.facts.contacts.hear(&Header { echo, ..header(n, 0, &self.facts.view, now + 1) }, at(now));
     }
 
     fn install(&mut self, now: u64, joined: &[Member], left: &[u8]) -> Vec<Action> {

@@ -28,7 +28,7 @@ const CHECK: CheckId = CheckId(1);
 /// A datagram on its way.
 #[derive(Clone, Debug)]
 struct Flight {
-    head: Head,
+    header: Header,
     /// The tick in which the victim sent this datagram or, for an ack, the acked datagram.
     sent: u64,
 }
@@ -133,11 +133,11 @@ impl World {
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
         let Some(place) = victim.contacts.index_of(id(numbered(who)).short()) else { return false };
         let number = victim.contacts.at_mut(place).next_number(now);
-        let head = Head { flags, ..victim.head(setting, setting.victim, who, number) };
+        let header = Header { flags, ..victim.header(setting, setting.victim, who, number) };
         let tick = self.tick;
         let peer = Arc::make_mut(&mut self.peers[who]);
         peer.sent.push(tick);
-        peer.from_victim = Some(Flight { head, sent: tick });
+        peer.from_victim = Some(Flight { header, sent: tick });
         true
     }
 
@@ -146,8 +146,8 @@ impl World {
         let now = at(self.tick);
         let peer = Arc::make_mut(&mut self.peers[who]);
         let Some(flight) = peer.from_victim.take() else { return false };
-        let Some(place) = peer.contacts.index_of(flight.head.sender) else { return false };
-        let contact = peer.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
+        let Some(place) = peer.contacts.index_of(flight.header.sender) else { return false };
+        let contact = peer.contacts.handle_datagram(place, &flight.header, Answers::Nothing, now);
         let facts = peer.facts(setting, who, now);
         peer.removal_votes.handle_contact(&facts, &contact, &mut Outbox::default());
         true
@@ -160,10 +160,10 @@ impl World {
         let victim = id(numbered(setting.victim));
         let Some(place) = peer.contacts.index_of(victim.short()) else { return false };
         let number = peer.contacts.at_mut(place).next_number(now);
-        let mut head = peer.head(setting, who, setting.victim, number);
+        let mut header = peer.header(setting, who, setting.victim, number);
         let is_withheld = peer.removal_votes.withholds_ack(&victim) && setting.flaw != Flaw::AckAfterGrant;
         let is_deaf = setting.skips_deaf && peer.contacts.at(place).is_deaf(setting.views[0].timing());
-        head.echo = match setting.flaw {
+        header.echo = match setting.flaw {
             _ if is_withheld => None,
             Flaw::DeafStaysDeaf if is_deaf => peer.contacts.clone().take_ack(place, now),
             _ if is_deaf => None,
@@ -171,12 +171,12 @@ impl World {
             _ => peer.contacts.take_ack(place, now),
         };
         if setting.flaw == Flaw::BlindTally {
-            head.view = setting.views[0].id();
-            head.accepted = None;
+            header.view = setting.views[0].id();
+            header.accepted = None;
         }
-        let Some(ack) = head.echo else { return false };
+        let Some(ack) = header.echo else { return false };
         let sent = peer.heartbeat_sent_at(ack.number);
-        peer.to_victim = Some(Flight { head, sent });
+        peer.to_victim = Some(Flight { header, sent });
         self.acks += 1;
         true
     }
@@ -186,8 +186,8 @@ impl World {
         let now = at(self.tick);
         let Some(flight) = Arc::make_mut(&mut self.peers[who]).to_victim.take() else { return false };
         let victim = Arc::make_mut(&mut self.peers[setting.victim]);
-        let Some(place) = victim.contacts.index_of(flight.head.sender) else { return false };
-        victim.contacts.handle_datagram(place, &flight.head, Answers::Nothing, now);
+        let Some(place) = victim.contacts.index_of(flight.header.sender) else { return false };
+        victim.contacts.handle_datagram(place, &flight.header, Answers::Nothing, now);
         true
     }
 
@@ -309,9 +309,9 @@ impl Peer {
         Facts::with_contacts(now, &member(numbered(who)), view, self.contacts.clone())
     }
 
-    fn head(&self, setting: &Setting, from: usize, to: usize, number: u64) -> Head {
+    fn header(&self, setting: &Setting, from: usize, to: usize, number: u64) -> Header {
         let view = setting.view(from, self.view);
         let accepted = self.acceptor.accepted().map(|a| a.digest.tag());
-        Head { accepted, ..head(numbered(from), numbered(to), view, number) }
+        Header { accepted, ..header(numbered(from), numbered(to), view, number) }
     }
 }

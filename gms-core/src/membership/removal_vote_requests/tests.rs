@@ -47,7 +47,7 @@ fn asking_beside_a_sick_one(heard: &[u8]) -> (Facts, RemovalVoteRequests, Outbox
     for other in heard {
         facts.hears(3_200, *other, 1);
     }
-    let mut sick = head(3, 0, &facts.view, 1);
+    let mut sick = header(3, 0, &facts.view, 1);
     sick.flags.sick = true;
     facts.contacts.hear(&sick, at(3_200));
     let (mut requests, mut out) = (RemovalVoteRequests::default(), Outbox::default());

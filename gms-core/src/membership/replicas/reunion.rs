@@ -120,8 +120,8 @@ impl Reunions {
     }
 
     /// Handles a frame from another cluster's coordinator. Returns `false` for any other frame.
-    pub(crate) fn handle_frame(&mut self, facts: &Facts, Frame { head, body }: &Frame) -> bool {
-        if head.cluster == facts.view.cluster().tag() || head.recipient != ShortId::default() {
+    pub(crate) fn handle_frame(&mut self, facts: &Facts, Frame { header, body }: &Frame) -> bool {
+        if header.cluster == facts.view.cluster().tag() || header.recipient != ShortId::default() {
             return false;
         }
         let until = facts.now + facts.timing().member_timeout * FRESH_FOR;
@@ -138,7 +138,7 @@ impl Reunions {
                 }
             }
             FrameBody::ViewRequest { .. } => {
-                let asker = self.0.iter_mut().find(|(cluster, _)| cluster.tag() == head.cluster);
+                let asker = self.0.iter_mut().find(|(cluster, _)| cluster.tag() == header.cluster);
                 asker.into_iter().for_each(|(_, other)| other.asks_until = until);
             }
             _ => return false,

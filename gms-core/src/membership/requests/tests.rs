@@ -203,8 +203,8 @@ fn all_removals_of_a_change_fit_one_frame() {
     assert!(removals.iter().all(is_cut), "cut at a letter");
     let change = Change { expelled: removals, ..Change::empty(&view_of(2), id(0)) };
     let ballot = Ballot { round: 0, place: 0 };
-    let head = head(0, 1, &view_of(2), 1);
-    let frame = Frame { head, body: FrameBody::RequestAccept { ballot, change } };
+    let header = header(0, 1, &view_of(2), 1);
+    let frame = Frame { header, body: FrameBody::RequestAccept { ballot, change } };
     assert_eq!(codec::encode_frame(&frame, &mut Vec::new()), Ok(()));
 }
 

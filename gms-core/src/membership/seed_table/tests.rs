@@ -194,7 +194,7 @@ fn an_answer_is_never_longer_than_its_question() {
             // The shortest question that is answered.
             *padding = Zeros(RESPONSE_EXTRA);
             assert!(table.may_answer((&cluster_name, &seeds), *padding));
-            let question = encoded_datagram(&Datagram { head: Head::default(), body: question }).len();
+            let question = encoded_datagram(&Datagram { header: Header::default(), body: question }).len();
             assert!(answer <= question, "{answer} > {question}");
         }
     }

@@ -17,7 +17,7 @@
 
 use crate::member::{ClusterTag, ShortId};
 use crate::message::codec::DecodeError;
-use crate::message::{Echo, Flags, Head};
+use crate::message::{Echo, Flags, Header};
 use crate::view::{DigestTag, ViewId};
 use crate::wire::{WireVersion, WireVersions};
 
@@ -58,29 +58,29 @@ pub(super) fn family(bytes: &[u8]) -> Family {
 }
 
 /// Appends a header.
-pub(super) fn write(out: &mut Vec<u8>, head: &Head, family: Family) {
+pub(super) fn write(out: &mut Vec<u8>, header: &Header, family: Family) {
     let mut fixed = [0; 26];
-    fixed[0] = head.wire.0;
-    fixed[1] = flag_bits(head, family);
-    fixed[2..10].copy_from_slice(&head.cluster.0);
-    fixed[10..18].copy_from_slice(&head.sender.0);
-    fixed[18..26].copy_from_slice(&head.recipient.0);
+    fixed[0] = header.wire.0;
+    fixed[1] = flag_bits(header, family);
+    fixed[2..10].copy_from_slice(&header.cluster.0);
+    fixed[10..18].copy_from_slice(&header.sender.0);
+    fixed[18..26].copy_from_slice(&header.recipient.0);
     out.extend_from_slice(&fixed);
-    write_number(out, head.view.0);
-    if let Some(DigestTag(tag)) = &head.accepted {
+    write_number(out, header.view.0);
+    if let Some(DigestTag(tag)) = &header.accepted {
         out.extend_from_slice(tag);
     }
-    write_number(out, head.number);
-    if let Some(ack) = &head.echo {
+    write_number(out, header.number);
+    if let Some(ack) = &header.echo {
         write_number(out, ack.number);
         write_number(out, u64::from(ack.age_us));
     }
     // A test can pose as a future release here.
-    planted!(NextBuild => out.extend((head.wire > WireVersion(4)).then_some(NEXT_FIELD)));
+    planted!(NextBuild => out.extend((header.wire > WireVersion(4)).then_some(NEXT_FIELD)));
 }
 
 /// Reads a header, and fails unless it belongs to `family`.
-pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, DecodeError> {
+pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Header, DecodeError> {
     let wire = reader.version()?;
     let [bits] = reader.array()?;
     if (bits & STREAM != 0) != (family == Family::Frame) {
@@ -110,18 +110,18 @@ pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Head, Deco
         paused: bits & PAUSED != 0,
         leaving: bits & LEAVING != 0,
     };
-    Ok(Head { wire, cluster, sender, recipient, view, accepted, flags, number, echo })
+    Ok(Header { wire, cluster, sender, recipient, view, accepted, flags, number, echo })
 }
 
-fn flag_bits(head: &Head, family: Family) -> u8 {
-    let Flags { isolated, sick, paused, leaving } = head.flags;
+fn flag_bits(header: &Header, family: Family) -> u8 {
+    let Flags { isolated, sick, paused, leaving } = header.flags;
     let bit = |set: bool, bit: u8| if set { bit } else { 0 };
     bit(isolated, ISOLATED)
         | bit(sick, SICK)
         | bit(paused, PAUSED)
         | bit(leaving, LEAVING)
-        | bit(head.accepted.is_some(), HAS_ACCEPTED)
-        | bit(head.echo.is_some(), HAS_ACK)
+        | bit(header.accepted.is_some(), HAS_ACCEPTED)
+        | bit(header.echo.is_some(), HAS_ACK)
         | bit(family == Family::Frame, STREAM)
         | bit(family == Family::Note, NOTE)
 }

@@ -156,7 +156,7 @@ mod tests {
             (NoteBody::Unknown { tag: 200, bytes: vec![7] }, &[200, 7]),
         ];
         for (body, golden) in golden {
-            let note = Note { head: Head { wire: WireVersion(4), ..Head::default() }, body };
+            let note = Note { header: Header { wire: WireVersion(4), ..Header::default() }, body };
             let mut bytes = encoded_note(&note);
             assert_eq!(bytes, [&[4, 0x80], &[0; 26][..], golden].concat());
             assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));

@@ -59,13 +59,13 @@ fn assert_released_bytes_remain(release: gms_lab::Release, actual: &str) {
 fn messages() -> String {
     let mut actual = String::new();
     for (kind, seed) in (0..DATAGRAM_KINDS).flat_map(|kind| [(kind, 1), (kind, 2)]) {
-        let datagram = Datagram { head: head(), body: message_of_kind(kind, seed) };
+        let datagram = Datagram { header: header(), body: message_of_kind(kind, seed) };
         actual += &format!("datagram {} {}\n", datagram.body.name(), hex(&encoded_datagram(&datagram)));
     }
     let bodies = (0..FRAME_KINDS).flat_map(|kind| [1, 2].map(|seed| message_of_kind(kind, seed)));
     let requests = (0..REQUEST_KINDS).map(|kind| FrameBody::Request(message_of_kind(kind, 3)));
     for body in bodies.chain(requests) {
-        let frame = Frame { head: head(), body };
+        let frame = Frame { header: header(), body };
         actual += &format!("frame {} {}\n", frame.body.name(), hex(&encoded_frame(&frame)));
     }
     let request = CheckRequest { cluster: ClusterId::from_bytes([3; 16]), target: id(4), view: ViewId(300) };
@@ -82,10 +82,10 @@ fn messages() -> String {
 fn a_heartbeat_has_at_most_77_bytes() {
     let number = u64::from(u32::MAX);
     let echo = Some(Echo { number, age_us: u32::MAX });
-    let head = Head { view: ViewId(65_535), accepted: None, number, echo, ..head() };
-    assert_eq!(encoded_datagram(&heartbeat(head, Answers::Nothing)).len(), 46, "a periodic one");
+    let header = Header { view: ViewId(65_535), accepted: None, number, echo, ..header() };
+    assert_eq!(encoded_datagram(&heartbeat(header, Answers::Nothing)).len(), 46, "a periodic one");
     let echo = Some(Echo { number: u64::MAX, age_us: u32::MAX });
-    let longest = Head { view: ViewId(u64::MAX), number: u64::MAX, echo, ..self::head() };
+    let longest = Header { view: ViewId(u64::MAX), number: u64::MAX, echo, ..self::header() };
     assert_eq!(encoded_datagram(&heartbeat(longest, Answers::Request(RequestId(u64::MAX)))).len(), 77);
 }
 
@@ -110,7 +110,7 @@ fn encoding_a_heartbeat_into_a_buffer_allocates_nothing() {
     let mut out = Vec::with_capacity(DATAGRAM_BYTES_MAX);
     let place = out.as_ptr();
     for _ in 0..10 {
-        encode_datagram(&heartbeat(head(), Answers::Request(RequestId(u64::MAX))), &mut out).unwrap();
+        encode_datagram(&heartbeat(header(), Answers::Request(RequestId(u64::MAX))), &mut out).unwrap();
     }
     assert_eq!(out.as_ptr(), place);
 }
@@ -129,7 +129,7 @@ fn smallest_question(cluster_name: &str, seeds: &SeedList) -> Datagram {
     let mut out = Outbox::default();
     table.poll_seat(Timestamp::from_nanos(16), 0, &mut out);
     let [Action::DatagramTo { body, .. }] = &out.drain()[..] else { panic!("one question") };
-    Datagram { head: Head::default(), body: body.clone() }
+    Datagram { header: Header::default(), body: body.clone() }
 }
 
 /// Both have a list of nine names, of one length each, and cluster names of any length.
@@ -159,7 +159,7 @@ fn no_answer_is_longer_than_its_question() {
 //= docs/protocol.md#wr-2
 #[test]
 fn bytes_that_are_no_message_are_refused() {
-    let good = encoded_datagram(&heartbeat(head(), Answers::Nothing));
+    let good = encoded_datagram(&heartbeat(header(), Answers::Nothing));
     let with = |place: usize, byte: u8| {
         let mut bytes = good.clone();
         bytes[place] = byte;
@@ -175,17 +175,18 @@ fn bytes_that_are_no_message_are_refused() {
     for end in 0..good.len() {
         assert_eq!(decode_datagram(&good[..end]), Err(DecodeError::Truncated), "cut at {end}");
     }
-    let frame = Frame { head: head(), body: FrameBody::ViewRequest { held: ViewId(1) } };
+    let frame = Frame { header: header(), body: FrameBody::ViewRequest { held: ViewId(1) } };
     assert_eq!(decode_datagram(&encoded_frame(&frame)), Err(DecodeError::OtherChannel));
     assert_eq!(decode_frame(&good), Err(DecodeError::OtherChannel));
 }
 
 #[test]
 fn bytes_after_a_message_are_refused() {
-    let mut datagram = encoded_datagram(&heartbeat(head(), Answers::Nothing));
+    let mut datagram = encoded_datagram(&heartbeat(header(), Answers::Nothing));
     datagram.push(0);
     assert_eq!(decode_datagram(&datagram), Err(DecodeError::Trailing(1)));
-    let mut frame = encoded_frame(&Frame { head: head(), body: FrameBody::ViewRequest { held: ViewId(1) } });
+    let mut frame =
+        encoded_frame(&Frame { header: header(), body: FrameBody::ViewRequest { held: ViewId(1) } });
     frame.extend([0, 0]);
     assert_eq!(decode_frame(&frame), Err(DecodeError::Trailing(2)));
     let mut answer = encode_check_answer(&CheckAnswer::Ok);
@@ -195,12 +196,13 @@ fn bytes_after_a_message_are_refused() {
 
 #[test]
 fn a_number_in_a_longer_form_is_refused() {
-    let small = Head { view: ViewId(7), ..head() };
+    let small = Header { view: ViewId(7), ..header() };
     let mut longer = encoded_datagram(&heartbeat(small.clone(), Answers::Nothing));
     longer.splice(26..27, [251, 7, 0]);
     assert_eq!(decode_datagram(&longer), Err(DecodeError::NotCanonical));
 
-    let mut longer = encoded_frame(&Frame { head: small, body: FrameBody::ViewRequest { held: ViewId(7) } });
+    let mut longer =
+        encoded_frame(&Frame { header: small, body: FrameBody::ViewRequest { held: ViewId(7) } });
     longer.splice(longer.len() - 1.., [252, 7, 0, 0, 0]);
     assert_eq!(decode_frame(&longer), Err(DecodeError::NotCanonical));
 }
@@ -209,7 +211,7 @@ fn a_number_in_a_longer_form_is_refused() {
 fn nanoseconds_beyond_a_second_are_refused() {
     let body =
         FrameBody::NotYet { base: ViewId(1), member: id(1), check: Default::default(), left: Duration::ZERO };
-    let mut carried = encoded_frame(&Frame { head: head(), body });
+    let mut carried = encoded_frame(&Frame { header: header(), body });
     carried.splice(carried.len() - 1.., [252].into_iter().chain(1_000_000_000_u32.to_le_bytes()));
     assert_eq!(decode_frame(&carried), Err(DecodeError::NotCanonical));
 }
@@ -217,7 +219,7 @@ fn nanoseconds_beyond_a_second_are_refused() {
 #[test]
 fn a_list_shorter_than_announced_is_refused() {
     let mut bytes = Vec::new();
-    header::write(&mut bytes, &head(), Family::Datagram);
+    header::write(&mut bytes, &header(), Family::Datagram);
     bytes.extend([2, 0, 253]);
     bytes.extend((u64::MAX >> 1).to_le_bytes());
     assert_eq!(decode_datagram(&bytes), Err(DecodeError::Truncated));
@@ -233,7 +235,7 @@ fn lists_that_take_too_much_memory_are_refused() {
         timing: Default::default(),
         seeds: seed_list(1, 9),
     };
-    let bytes = encoded_frame(&Frame { head: head(), body });
+    let bytes = encoded_frame(&Frame { header: header(), body });
     assert_eq!(decode_frame(&bytes), Err(DecodeError::TooMuchMemory));
 }
 
@@ -247,7 +249,7 @@ fn a_message_too_large_is_not_encoded() {
         padding: Zeros(DATAGRAM_BYTES_MAX),
     };
     let mut out = vec![9];
-    let error = encode_datagram(&Datagram { head: head(), body }, &mut out).unwrap_err();
+    let error = encode_datagram(&Datagram { header: header(), body }, &mut out).unwrap_err();
     assert_eq!(error, EncodeError::TooLarge { name: "FindCoordinator", limit: DATAGRAM_BYTES_MAX });
     assert_eq!(out, [9]);
 }
@@ -258,17 +260,17 @@ fn a_view_of_ten_thousand_fits_a_frame() {
     let mut change = Change::empty(&view, id(0));
     change.joined = (1..10_000).map(|n| one_of_many(n).into()).collect();
     let body = FrameBody::RequestAccept { ballot: Ballot { round: 0, place: 0 }, change };
-    let frame = Frame { head: head(), body };
+    let frame = Frame { header: header(), body };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
     let whole = Installation::Whole { view: Box::new(large_view(100, 5, 2)), rest: Duration::from_secs(1) };
-    let frame = Frame { head: head(), body: FrameBody::Install(whole) };
+    let frame = Frame { header: header(), body: FrameBody::Install(whole) };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
 }
 
 proptest! {
     #[test]
-    fn every_datagram_survives_the_wire(kind in 0..DATAGRAM_KINDS, seed: u64, head in heads()) {
-        let datagram = Datagram { head, body: message_of_kind(kind, seed) };
+    fn every_datagram_survives_the_wire(kind in 0..DATAGRAM_KINDS, seed: u64, header in headers()) {
+        let datagram = Datagram { header, body: message_of_kind(kind, seed) };
         let mut out = Vec::new();
         if encode_datagram(&datagram, &mut out).is_ok() {
             prop_assert_eq!(decode_datagram(&out), Ok(datagram));
@@ -276,8 +278,8 @@ proptest! {
     }
 
     #[test]
-    fn every_frame_survives_the_wire(kind in 0..FRAME_KINDS, seed: u64, head in heads()) {
-        let frame = Frame { head, body: message_of_kind(kind, seed) };
+    fn every_frame_survives_the_wire(kind in 0..FRAME_KINDS, seed: u64, header in headers()) {
+        let frame = Frame { header, body: message_of_kind(kind, seed) };
         prop_assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
     }
 
@@ -294,23 +296,23 @@ proptest! {
         assert_one_message_or_none(&bytes);
     }
 
-    /// Bytes close to messages, since few arbitrary ones get beyond the head.
+    /// Bytes close to messages, since few arbitrary ones get beyond the header.
     #[test]
     fn damaged_messages_are_one_message_or_none(
         is_frame: bool,
         kind: u8,
         seed: u64,
-        head in heads(),
+        header in headers(),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
         cut in prop::option::of(any::<prop::sample::Index>()),
     ) {
         let mut bytes = Vec::new();
         if is_frame {
             let body = message_of_kind(kind % FRAME_KINDS, seed);
-            encode_frame(&Frame { head, body }, &mut bytes).unwrap();
+            encode_frame(&Frame { header, body }, &mut bytes).unwrap();
         } else {
             let body = message_of_kind(kind % DATAGRAM_KINDS, seed);
-            prop_assume!(encode_datagram(&Datagram { head, body }, &mut bytes).is_ok());
+            prop_assume!(encode_datagram(&Datagram { header, body }, &mut bytes).is_ok());
         }
         for (place, byte) in damage {
             let place = place.index(bytes.len());
@@ -338,7 +340,7 @@ fn assert_one_message_or_none(bytes: &[u8]) {
     }
 }
 
-fn heads() -> impl Strategy<Value = Head> {
+fn headers() -> impl Strategy<Value = Header> {
     let number = || prop_oneof![0..300_u64, any::<u64>(), 65_000..66_000_u64];
     let echo = (number(), any::<u32>()).prop_map(|(number, age_us)| Echo { number, age_us });
     (
@@ -348,7 +350,7 @@ fn heads() -> impl Strategy<Value = Head> {
         number(),
         prop::option::of(echo),
     )
-        .prop_map(|((cluster, sender, recipient, accepted), flags, view, number, echo)| Head {
+        .prop_map(|((cluster, sender, recipient, accepted), flags, view, number, echo)| Header {
             wire: WireVersion::COMMON,
             cluster: ClusterTag(cluster),
             sender: ShortId(sender),
@@ -361,8 +363,8 @@ fn heads() -> impl Strategy<Value = Head> {
         })
 }
 
-fn head() -> Head {
-    Head {
+fn header() -> Header {
+    Header {
         wire: WireVersion::COMMON,
         cluster: ClusterTag([0xcc; 8]),
         sender: id(1).short(),
@@ -375,8 +377,8 @@ fn head() -> Head {
     }
 }
 
-fn heartbeat(head: Head, answers: Answers) -> Datagram {
-    Datagram { head, body: DatagramBody::Heartbeat { answers } }
+fn heartbeat(header: Header, answers: Answers) -> Datagram {
+    Datagram { header, body: DatagramBody::Heartbeat { answers } }
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -62,7 +62,7 @@ mod tests {
 
     fn note(body: NoteBody) -> Note {
         let (view, accepted) = (ViewId(u64::MAX), Some(DigestTag([1; 8])));
-        Note { head: Head { wire: WireVersion(4), view, accepted, ..Head::default() }, body }
+        Note { header: Header { wire: WireVersion(4), view, accepted, ..Header::default() }, body }
     }
 
     #[test]

@@ -177,8 +177,9 @@ mod tests {
     fn segments_fit_datagrams_and_make_at_most_a_frame() {
         let segment =
             |index, count, size| NoteBody::Segment { id: u64::MAX, index, count, bytes: vec![0; size] };
-        let head = Head { view: ViewId(u64::MAX), accepted: Some(DigestTag([1; 8])), ..Head::default() };
-        let bytes = encoded_note(&Note { head, body: segment(3_000, 3_001, SEGMENT_BYTES) });
+        let header =
+            Header { view: ViewId(u64::MAX), accepted: Some(DigestTag([1; 8])), ..Header::default() };
+        let bytes = encoded_note(&Note { header, body: segment(3_000, 3_001, SEGMENT_BYTES) });
         assert!(bytes.len() <= DATAGRAM_BYTES_MAX);
         let mut slot = None;
         for bad in

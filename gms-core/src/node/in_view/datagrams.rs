@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use crate::facts::contacts::Contact;
 use crate::io::DropCause;
 use crate::io::outbox::Outbox;
-use crate::message::{Answers, Datagram, DatagramBody, Head, MemberDatagram};
+use crate::message::{Answers, Datagram, DatagramBody, Header, MemberDatagram};
 use crate::time::Timestamp;
 
 use super::InView;
@@ -23,18 +23,18 @@ impl InView {
         datagram: &Datagram,
         out: &mut Outbox,
     ) {
-        let Datagram { head, body } = datagram;
+        let Datagram { header, body } = datagram;
         if self.handle_discovery_datagram(from, body, out) {
             return;
         }
-        if let Some(cause) = self.reason_to_drop(head) {
+        if let Some(cause) = self.reason_to_drop(header) {
             return out.drop_message(cause);
         }
         if self.leaving.is_decided() {
-            return self.early_warning.handle_while_departing(&self.facts, head, out);
+            return self.early_warning.handle_while_departing(&self.facts, header, out);
         }
-        let Some(index) = self.facts.contacts.index_of(head.sender) else {
-            return self.handle_non_member(from, head, body, out);
+        let Some(index) = self.facts.contacts.index_of(header.sender) else {
+            return self.handle_non_member(from, header, body, out);
         };
         self.channels.handle_datagram(&self.facts.contacts.at(index).id());
         self.handle_member_datagram(index, received_at, datagram, out);
@@ -48,13 +48,13 @@ impl InView {
         datagram: &Datagram,
         out: &mut Outbox,
     ) {
-        if let Some(cause) = self.reason_to_drop(&datagram.head) {
+        if let Some(cause) = self.reason_to_drop(&datagram.header) {
             return out.drop_message(cause);
         }
         if self.leaving.is_decided() {
-            return self.early_warning.handle_while_departing(&self.facts, &datagram.head, out);
+            return self.early_warning.handle_while_departing(&self.facts, &datagram.header, out);
         }
-        if let Some(index) = self.facts.contacts.index_of(datagram.head.sender) {
+        if let Some(index) = self.facts.contacts.index_of(datagram.header.sender) {
             let contact = self.handle_member_datagram(index, received_at, datagram, out);
             if contact.fresh {
                 self.channels.handle_datagram_on_stream(&self.facts, contact.from);
@@ -69,21 +69,21 @@ impl InView {
         datagram: &Datagram,
         out: &mut Outbox,
     ) -> Contact {
-        let (head, body) = (&datagram.head, datagram.body.meaning());
+        let (header, body) = (&datagram.header, datagram.body.meaning());
         let answers = match body {
             MemberDatagram::Heartbeat(answers) => answers,
             _ => Answers::Nothing,
         };
         let was_deaf = self.skips_acks(index);
-        let contact = self.facts.contacts.handle_datagram(index, head, answers, received_at);
+        let contact = self.facts.contacts.handle_datagram(index, header, answers, received_at);
         //= docs/protocol.md#vw-26
         if was_deaf && !self.skips_acks(index) {
             // The sender hears us again, and needs an ack for a new lease.
             out.datagram(contact.from, DatagramBody::Heartbeat { answers: Answers::Nothing });
         }
-        self.handle_contact(&contact, head, out);
+        self.handle_contact(&contact, header, out);
         if contact.fresh || is_accepted_late(body) {
-            self.handle_body(&contact, head, body, out);
+            self.handle_body(&contact, header, body, out);
         } else {
             out.drop_message(DropCause::OldNumber);
         }
@@ -91,7 +91,7 @@ impl InView {
     }
 
     /// Returns a reason if the message is not addressed to this member.
-    pub(in crate::node) fn reason_to_drop(&self, header: &Head) -> Option<DropCause> {
+    pub(in crate::node) fn reason_to_drop(&self, header: &Header) -> Option<DropCause> {
         let me = self.facts.me.id.short();
         if header.cluster != self.facts.view.cluster().tag() {
             Some(DropCause::OtherCluster)
@@ -102,7 +102,13 @@ impl InView {
         }
     }
 
-    fn handle_body(&mut self, contact: &Contact, header: &Head, body: MemberDatagram<'_>, out: &mut Outbox) {
+    fn handle_body(
+        &mut self,
+        contact: &Contact,
+        header: &Header,
+        body: MemberDatagram<'_>,
+        out: &mut Outbox,
+    ) {
         let from = contact.from;
         planted!(HearsayIsContact => if let MemberDatagram::FinalCheckPassed { member } = body
             && let Some(record) = self.facts.contacts.get_mut(&member) {
@@ -161,7 +167,7 @@ impl InView {
     }
 
     /// Handles the header of any datagram or frame from a member.
-    pub(super) fn handle_contact(&mut self, contact: &Contact, header: &Head, out: &mut Outbox) {
+    pub(super) fn handle_contact(&mut self, contact: &Contact, header: &Header, out: &mut Outbox) {
         self.health.handle_contact(&self.facts, *contact, out);
         self.early_warning.handle_contact(&self.facts, contact, out);
         self.agreement.removal_votes.handle_contact(&self.facts, contact, out);
@@ -200,7 +206,13 @@ impl InView {
 
     /// Handles a datagram from outside our view: from a joiner, a member of a newer view, or a
     /// removed member.
-    fn handle_non_member(&mut self, from: SocketAddr, header: &Head, body: &DatagramBody, out: &mut Outbox) {
+    fn handle_non_member(
+        &mut self,
+        from: SocketAddr,
+        header: &Header,
+        body: &DatagramBody,
+        out: &mut Outbox,
+    ) {
         if let DatagramBody::Heartbeat { answers: Answers::Request(request) } = body {
             self.admission.handle_heartbeat_response(&self.facts, header.sender, *request);
         }

@@ -15,7 +15,7 @@ use crate::io::{Input, ReplyHandle};
 use crate::member::{MemberId, canonical};
 use crate::membership::admission::{AfterJoin, Join};
 use crate::membership::seed_table::Channel;
-use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Head, Membership};
+use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Header, Membership};
 use crate::view::ViewId;
 
 use super::InView;
@@ -84,7 +84,7 @@ impl InView {
     pub(super) fn handle_discovery_frame(
         &mut self,
         (from, reply): (SocketAddr, ReplyHandle),
-        header: &Head,
+        header: &Header,
         body: &FrameBody,
         out: &mut Outbox,
     ) -> bool {

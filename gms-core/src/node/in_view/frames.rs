@@ -32,25 +32,25 @@ impl InView {
         frame: Frame,
         out: &mut Outbox,
     ) {
-        let Frame { head, body } = frame;
+        let Frame { header, body } = frame;
         if let Some(member) = channels::stream_test_responder(&self.facts, &body) {
             return self.channels.trust_streams(&member);
         }
-        if self.handle_discovery_frame((from, reply), &head, &body, out) {
+        if self.handle_discovery_frame((from, reply), &header, &body, out) {
             return;
         }
-        if let Some(cause) = self.reason_to_drop(&head) {
+        if let Some(cause) = self.reason_to_drop(&header) {
             return out.drop_message(cause);
         }
         if self.leaving.is_decided() {
-            return self.handle_while_departing(&head, &body, out);
+            return self.handle_while_departing(&header, &body, out);
         }
-        let Some(index) = self.facts.contacts.index_of(head.sender) else {
-            return self.handle_non_member_frame(reply, head, body, out);
+        let Some(index) = self.facts.contacts.index_of(header.sender) else {
+            return self.handle_non_member_frame(reply, header, body, out);
         };
-        let contact = self.facts.contacts.handle_frame(index, &head, received_at);
-        self.handle_contact(&contact, &head, out);
-        if !self.is_late_move(head.view, &body) {
+        let contact = self.facts.contacts.handle_frame(index, &header, received_at);
+        self.handle_contact(&contact, &header, out);
+        if !self.is_late_move(header.view, &body) {
             self.handle_member_frame(contact.from, Some(reply), body, out);
         }
     }
@@ -59,14 +59,14 @@ impl InView {
     ///
     /// It does not count as a sign of life, since the copy on the stream has the same number.
     //= docs/protocol.md#wr-13
-    pub(super) fn handle_frame_in_datagram(&mut self, Frame { head, body }: Frame, out: &mut Outbox) {
-        if let Some(cause) = self.reason_to_drop(&head) {
+    pub(super) fn handle_frame_in_datagram(&mut self, Frame { header, body }: Frame, out: &mut Outbox) {
+        if let Some(cause) = self.reason_to_drop(&header) {
             return out.drop_message(cause);
         }
-        let Some(from) = self.facts.view.by_short(head.sender).map(|m| m.id) else { return };
+        let Some(from) = self.facts.view.by_short(header.sender).map(|m| m.id) else { return };
         if self.leaving.is_decided() {
-            self.handle_while_departing(&head, &body, out);
-        } else if !self.is_late_move(head.view, &body) {
+            self.handle_while_departing(&header, &body, out);
+        } else if !self.is_late_move(header.view, &body) {
             // This makes the response go in datagrams too.
             self.channels.doubt_streams(&self.facts, from, out);
             self.handle_member_frame(from, None, body, out);

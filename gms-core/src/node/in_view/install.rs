@@ -17,7 +17,7 @@ use crate::member::{Member, MemberId};
 use crate::membership::leaving::Departures;
 use crate::membership::plan::Agenda;
 use crate::membership::replicas::ReplicaStep;
-use crate::message::{Asked, Decided, FrameBody, Head, Installation};
+use crate::message::{Asked, Decided, FrameBody, Header, Installation};
 use crate::model::token::Token;
 use crate::roles;
 use crate::view::reach;
@@ -240,7 +240,7 @@ impl InView {
     pub(super) fn handle_non_member_frame(
         &mut self,
         reply: ReplyHandle,
-        header: Head,
+        header: Header,
         body: FrameBody,
         out: &mut Outbox,
     ) {
@@ -263,7 +263,7 @@ impl InView {
     }
 
     /// Collects confirmations of the view in which this member has decided its own leave.
-    pub(super) fn handle_while_departing(&mut self, header: &Head, body: &FrameBody, out: &mut Outbox) {
+    pub(super) fn handle_while_departing(&mut self, header: &Header, body: &FrameBody, out: &mut Outbox) {
         self.early_warning.handle_while_departing(&self.facts, header, out);
         let Some(index) = self.facts.contacts.index_of(header.sender) else { return };
         let view = match body {

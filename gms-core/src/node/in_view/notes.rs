@@ -36,11 +36,11 @@ impl InView {
     }
 
     /// Handles one note, if a member of the view sent it.
-    pub(super) fn receive_note(&mut self, Note { head, body }: Note, out: &mut Outbox) {
-        if let Some(cause) = self.reason_to_drop(&head) {
+    pub(super) fn receive_note(&mut self, Note { header, body }: Note, out: &mut Outbox) {
+        if let Some(cause) = self.reason_to_drop(&header) {
             return out.drop_message(cause);
         }
-        let Some(from) = self.facts.view.by_short(head.sender).map(|member| member.id) else { return };
+        let Some(from) = self.facts.view.by_short(header.sender).map(|member| member.id) else { return };
         match body {
             NoteBody::Piece { .. } => {
                 let whole = self.channels.handle_piece(&self.facts, from, body);
@@ -52,7 +52,7 @@ impl InView {
             }
             // `Stuck` says that a role waits for an update of the sender's entry in the view. If
             // our views differ, that entry may have changed, so ignore the report.
-            NoteBody::Stuck(_) if head.view != self.facts.view.id() => {}
+            NoteBody::Stuck(_) if header.view != self.facts.view.id() => {}
             body => self.handle_note(from, body, out),
         }
     }
@@ -72,11 +72,11 @@ impl InView {
 
     fn handle_assembled(&mut self, from: MemberId, whole: Option<Message>, out: &mut Outbox) {
         match whole {
-            Some(Message::Frame(frame)) if frame.head.sender == from.short() => {
+            Some(Message::Frame(frame)) if frame.header.sender == from.short() => {
                 self.handle_frame_in_datagram(frame, out)
             }
             Some(Message::Note(note))
-                if note.head.sender == from.short()
+                if note.header.sender == from.short()
                     && !matches!(note.body, NoteBody::Piece { .. } | NoteBody::Segment { .. }) =>
             {
                 // The sender's streams to us seem blocked, so respond in datagrams too.

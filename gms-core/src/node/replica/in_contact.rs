@@ -173,9 +173,9 @@ impl Node {
             Input::Frame { frame, .. } => {
                 !member.facts.isolated && reunions.handle_frame(&member.facts, frame)
             }
-            Input::Note(Note { head, body: NoteBody::Schedule(row) })
-                if member.reason_to_drop(head).is_none()
-                    && member.facts.view.by_short(head.sender).is_some()
+            Input::Note(Note { header, body: NoteBody::Schedule(row) })
+                if member.reason_to_drop(header).is_none()
+                    && member.facts.view.by_short(header.sender).is_some()
                     && member.facts.is_coordinator() =>
             {
                 replica.offer.handle_row(&member.facts, row);

@@ -60,15 +60,15 @@ fn a_node_ends_once() {
 //= docs/protocol.md#st-7
 fn a_lease_needs_an_ack_after_the_grace_period() {
     let (mut node, view) = member_of_three(2);
-    let to_m0 = pick!((_, Output::Send { to, datagram }) if to == addr(0) => datagram.head.number);
+    let to_m0 = pick!((_, Output::Send { to, datagram }) if to == addr(0) => datagram.header.number);
     let last = run(&mut node, 1_800).into_iter().filter_map(to_m0).max().expect("it sends heartbeats");
     run(&mut node, 1_900);
     // Sent at 1.8 s, and the rest ends at 2.25 s.
     node.step(at(1_900), ack_of(&view, 1_900, 2, last));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {
-        Output::Send { to, datagram: Datagram { head, body: DatagramBody::HeartbeatRequest { .. } } } => {
-            Some((*when, *to, head.number))
+        Output::Send { to, datagram: Datagram { header, body: DatagramBody::HeartbeatRequest { .. } } } => {
+            Some((*when, *to, header.number))
         }
         _ => None,
     };
@@ -100,7 +100,7 @@ fn a_clock_that_stood_still_ends_the_lease() {
     assert!(node.lease().is_some());
     run(&mut node, 2_260);
     let echo = Some(Echo { number: sent, age_us: 60_000_000 });
-    node.step(at(2_290), with_head(ack_of(&view, 2_290, 2, sent), |head| head.echo = echo));
+    node.step(at(2_290), with_header(ack_of(&view, 2_290, 2, sent), |header| header.echo = echo));
     assert_eq!(node.lease(), None);
     let said = run(&mut node, 2_290);
     let sent = newest_to_m0(&said);
@@ -114,12 +114,12 @@ fn a_clock_that_stood_still_ends_the_lease() {
 fn newest_to_m0(outputs: &[(Timestamp, Output)]) -> u64 {
     let sent =
         outputs.iter().filter_map(pick!((_, Output::Send { to, datagram }) if *to == addr(0) => datagram));
-    sent.map(|datagram| datagram.head.number).max().expect("something was sent")
+    sent.map(|datagram| datagram.header.number).max().expect("something was sent")
 }
 
 /// A heartbeat with this number, read at `millis`, by which member 0 shows member 2 that it has got datagram `acked`.
 fn ack_of(view: &View, millis: u64, number: u64, acked: u64) -> Input {
-    let head = Head { echo: ack(acked), ..head(0, 2, view, number) };
-    let datagram = Datagram { head, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
+    let header = Header { echo: ack(acked), ..header(0, 2, view, number) };
+    let datagram = Datagram { header, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
     Input::Datagram { from: addr(0), received_at: at(millis), datagram }
 }

@@ -55,9 +55,9 @@ fn no_stranger_gets_more_than_it_sent() {
         let views = [ViewId::NONE, ViewId(1), ViewId(u64::MAX)];
         for (cluster, view) in clusters.into_iter().flat_map(|cluster| views.map(|view| (cluster, view))) {
             let mut datagram = datagram.clone();
-            let head = &mut datagram.head;
-            (head.cluster, head.view, head.accepted, head.echo) = (cluster, view, None, None);
-            (head.sender, head.recipient) = (id(9).short(), id(1).short());
+            let header = &mut datagram.header;
+            (header.cluster, header.view, header.accepted, header.echo) = (cluster, view, None, None);
+            (header.sender, header.recipient) = (id(9).short(), id(1).short());
             if let DatagramBody::HeartbeatRequest { target, .. } = &mut datagram.body {
                 *target = id(1);
             }

@@ -17,16 +17,22 @@ fn pair() -> (MemoryNetwork, Effects, MemoryTransport) {
     (network, effects, peer)
 }
 
-fn head() -> Head {
-    Head { sender: id(0).short(), recipient: id(1).short(), view: ViewId(1), number: 1, ..Head::default() }
+fn header() -> Header {
+    Header {
+        sender: id(0).short(),
+        recipient: id(1).short(),
+        view: ViewId(1),
+        number: 1,
+        ..Header::default()
+    }
 }
 
 fn datagram(n: u64) -> Datagram {
-    Datagram { head: head(), body: DatagramBody::Heartbeat { answers: Answers::Request(RequestId(n)) } }
+    Datagram { header: header(), body: DatagramBody::Heartbeat { answers: Answers::Request(RequestId(n)) } }
 }
 
 fn frame(n: u64) -> Frame {
-    Frame { head: head(), body: FrameBody::ViewRequest { held: ViewId(n) } }
+    Frame { header: header(), body: FrameBody::ViewRequest { held: ViewId(n) } }
 }
 
 fn target() -> CheckTarget {

@@ -165,7 +165,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::message::{Answers, Echo, Head};
+    use crate::message::{Answers, Echo, Header};
     use crate::testing::{at, large_view, member};
 
     const HOUR_MS: u64 = 3_600_000;
@@ -229,8 +229,8 @@ mod tests {
         for (voter, round_trip) in [(0, 10), (1, 150), (2, 30)] {
             assert_eq!(Sample::take(&facts, at(150)).is_some(), voter == 2);
             let number = facts.contacts.at_mut(voter).next_number(at(0));
-            let head = Head { number: 1, echo: Some(Echo { number, age_us: 0 }), ..Head::default() };
-            facts.contacts.handle_datagram(voter, &head, Answers::Nothing, at(round_trip));
+            let header = Header { number: 1, echo: Some(Echo { number, age_us: 0 }), ..Header::default() };
+            facts.contacts.handle_datagram(voter, &header, Answers::Nothing, at(round_trip));
         }
         assert_eq!(Sample::take(&facts, at(150)).unwrap().delay, MS * 30);
         let due = at(30) + facts.timing().heartbeat_interval * 51 / 50;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::event::Event;
 use crate::evidence::Verdict;
 use crate::member::{MemberId, ShortId};
-use crate::message::Head;
+use crate::message::Header;
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 
@@ -61,12 +61,12 @@ pub(in crate::runtime) struct Measures {
 
 impl Measures {
     /// Records the interval since the sender's previous heartbeat, unless either end has rejoined.
-    pub(in crate::runtime) fn record_heartbeat(&self, from: SocketAddr, head: &Head, at: Timestamp) {
+    pub(in crate::runtime) fn record_heartbeat(&self, from: SocketAddr, header: &Header, at: Timestamp) {
         let mut heartbeats = self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner);
         if heartbeats.len() >= SENDERS_MAX {
             heartbeats.clear();
         }
-        let ends = (head.sender, head.recipient);
+        let ends = (header.sender, header.recipient);
         if let Some((known, before)) = heartbeats.insert(from, (ends, at))
             && known == ends
         {
@@ -211,7 +211,7 @@ mod tests {
     fn heartbeats_are_timed_sender_by_sender() {
         let measures = Measures::default();
         for (from, ms) in [(1, 0), (2, 100), (1, 1000), (2, 1400)] {
-            measures.record_heartbeat(addr(from), &Head::default(), Timestamp::from_millis(ms));
+            measures.record_heartbeat(addr(from), &Header::default(), Timestamp::from_millis(ms));
         }
         let intervals = measures.snapshot().heartbeat_interval;
         assert_eq!((intervals.count(), intervals.sum), (2, Duration::from_millis(2300)));
@@ -221,8 +221,8 @@ mod tests {
     fn a_restart_is_not_a_heartbeat_interval() {
         let measures = Measures::default();
         for (from, to, ms) in [(1, 0, 0), (2, 0, 11_000), (2, 3, 22_000), (2, 3, 23_000)] {
-            let head = Head { sender: id(from).short(), recipient: id(to).short(), ..Head::default() };
-            measures.record_heartbeat(addr(1), &head, Timestamp::from_millis(ms));
+            let header = Header { sender: id(from).short(), recipient: id(to).short(), ..Header::default() };
+            measures.record_heartbeat(addr(1), &header, Timestamp::from_millis(ms));
         }
         let intervals = measures.snapshot().heartbeat_interval;
         assert_eq!((intervals.count(), intervals.sum), (1, Duration::from_secs(1)));

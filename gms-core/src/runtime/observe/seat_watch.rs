@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use crate::event::Warning;
 use crate::member::MemberId;
 use crate::membership::seed_table::discovery_request;
-use crate::message::{Asked, ClusterInfo, Datagram, Head};
+use crate::message::{Asked, ClusterInfo, Datagram, Header};
 use crate::model::small_map::SmallMap;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
@@ -49,8 +49,8 @@ impl SeatWatch {
         self.others.retain(|_, asked| self.asked.contains(&Some(*asked)));
         self.own = own;
         let own = self.own.as_ref()?;
-        let head = Head { sender: own.member.short(), ..Head::default() };
-        Some(Datagram { head, body: discovery_request(&own.cluster_name, own.member, asked, seeds) })
+        let header = Header { sender: own.member.short(), ..Header::default() };
+        Some(Datagram { header, body: discovery_request(&own.cluster_name, own.member, asked, seeds) })
     }
 
     /// Handles a discovery response. Returns the warning if it names a new process.

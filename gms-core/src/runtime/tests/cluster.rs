@@ -331,7 +331,7 @@ async fn dropped_messages_are_counted_by_cause() {
     let m0 = start(&network, 0, builder(0)).await;
     let stranger = network.bind(addr(9));
     let datagram = |bytes: &'static [u8]| Outgoing { to: addr(0), bytes: bytes.into() };
-    // A head whose view begins with a byte that begins no number.
+    // A header whose view begins with a byte that begins no number.
     const ILL_NUMBERED: &[u8] =
         &[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 254];
     // A heartbeat, in order, of a cluster of which nothing is known.

@@ -79,9 +79,9 @@ async fn a_loop_that_dies_leaves_nobody_waiting() {
     let stranger = network.bind(addr(1));
     let started = Gms::builder("c").name("m0").trace(Box::new(Bomb)).start(network.bind(addr(0))).await;
     let (gms, events) = started.expect("it starts");
-    let head = Head { sender: id(1).short(), recipient: id(0).short(), ..Head::default() };
+    let header = Header { sender: id(1).short(), recipient: id(0).short(), ..Header::default() };
     let body = DatagramBody::NotAMember { view: ViewId(1) };
-    let bytes = encoded_datagram(&Datagram { head, body });
+    let bytes = encoded_datagram(&Datagram { header, body });
     stranger.send(&mut vec![Outgoing { to: addr(0), bytes: bytes.into() }]).await.expect("it is open");
     assert_eq!(timeout(LONG, gms.stopped()).await, Ok(StopReason::Aborted));
     assert_matches!(gms.joined().await, Err(JoinError::Stopped(StopReason::Aborted)));

@@ -108,7 +108,7 @@ fn a_stranger_makes_an_end_keep_no_more_than_a_record() {
 }
 
 fn framed(frame: &[u8]) -> Vec<u8> {
-    [&crate::frames::head(frame, frame.len()).unwrap(), frame].concat()
+    [&crate::frames::header(frame, frame.len()).unwrap(), frame].concat()
 }
 
 //= docs/protocol.md#wr-3

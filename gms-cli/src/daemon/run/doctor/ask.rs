@@ -13,7 +13,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use gms_core::member::MemberId;
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
 use gms_core::protocol::message::{
-    Asked, ClusterInfo, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Head, Installation,
+    Asked, ClusterInfo, DATAGRAM_BYTES_MAX, Datagram, DatagramBody, Frame, FrameBody, Header, Installation,
     Zeros,
 };
 use gms_core::seeds::{Join, Mode, SeedError, SeedList, SeedName};
@@ -110,8 +110,8 @@ impl Question {
         is_automatic(&self.seeds)
     }
 
-    pub(super) fn head(&self) -> Head {
-        Head { sender: self.asker.short(), ..Head::default() }
+    pub(super) fn header(&self) -> Header {
+        Header { sender: self.asker.short(), ..Header::default() }
     }
 
     /// The datagram for the address with this number.
@@ -126,7 +126,7 @@ impl Question {
             };
             let mut bytes = Vec::new();
             // Encoding fails only for an oversized datagram, and the padding stays within the limit.
-            drop(encode_datagram(&Datagram { head: self.head(), body }, &mut bytes));
+            drop(encode_datagram(&Datagram { header: self.header(), body }, &mut bytes));
             bytes
         };
         match way {
@@ -144,7 +144,7 @@ impl Question {
             seeds: self.seeds.clone(),
         };
         let mut bytes = Vec::new();
-        drop(encode_frame(&Frame { head: self.head(), body }, &mut bytes));
+        drop(encode_frame(&Frame { header: self.header(), body }, &mut bytes));
         bytes.into()
     }
 }
@@ -211,9 +211,10 @@ pub(super) async fn ask_for_view(
     info: &ClusterInfo,
 ) -> Option<View> {
     let cluster = info.membership.as_ref()?.cluster.tag();
-    let head = Head { cluster, recipient: info.sender.short(), ..question.head() };
+    let header = Header { cluster, recipient: info.sender.short(), ..question.header() };
     let mut request = Vec::new();
-    encode_frame(&Frame { head, body: FrameBody::ViewRequest { held: ViewId::NONE } }, &mut request).ok()?;
+    encode_frame(&Frame { header, body: FrameBody::ViewRequest { held: ViewId::NONE } }, &mut request)
+        .ok()?;
     let view_in = |incoming| {
         let Incoming::Frame { bytes, .. } = incoming else { return None };
         match decode_frame(&bytes).ok()?.body {

@@ -18,7 +18,7 @@ use gms_core::diagnosis::{JoinCause, OwnSettings};
 use gms_core::event::JoinRefusal;
 use gms_core::member::{Endpoint, Member};
 use gms_core::protocol::codec::{decode_datagram, decode_frame, encode_datagram, encode_frame};
-use gms_core::protocol::message::{Answers, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Head};
+use gms_core::protocol::message::{Answers, ClusterInfo, Datagram, DatagramBody, Frame, FrameBody, Header};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::transport::{Destination, Incoming, Outgoing, Transport};
 use tokio::time::{interval, sleep};
@@ -135,7 +135,7 @@ impl Inbound<'_> {
             seeds: self.cluster.seeds.clone(),
         };
         let mut bytes = Vec::new();
-        drop(encode_frame(&Frame { head: self.question.head(), body }, &mut bytes));
+        drop(encode_frame(&Frame { header: self.question.header(), body }, &mut bytes));
         bytes.into()
     }
 
@@ -152,13 +152,14 @@ impl Inbound<'_> {
                 _ => {}
             },
             Incoming::Datagram { from, bytes, .. } => {
-                let Datagram { head, body } = decode_datagram(&bytes).ok()?;
+                let Datagram { header, body } = decode_datagram(&bytes).ok()?;
                 let DatagramBody::HeartbeatRequest { request, .. } = body else { return None };
                 trial.datagram = true;
-                let head = Head { cluster: head.cluster, recipient: head.sender, ..self.question.head() };
+                let header =
+                    Header { cluster: header.cluster, recipient: header.sender, ..self.question.header() };
                 let body = DatagramBody::Heartbeat { answers: Answers::Request(request) };
                 let mut bytes = Vec::new();
-                encode_datagram(&Datagram { head, body }, &mut bytes).ok()?;
+                encode_datagram(&Datagram { header, body }, &mut bytes).ok()?;
                 return Some(Outgoing { to: from, bytes: bytes.into() });
             }
             _ => {}

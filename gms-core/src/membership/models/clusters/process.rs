@@ -64,15 +64,15 @@ impl MemberState {
 
     /// Sends a datagram to `by`, which reads it and answers. Reads the answer.
     pub(super) fn exchange(&mut self, now: Timestamp, me: &MemberId, by: &MemberId, other: &mut Self) {
-        let question = self.head(now, me, by);
+        let question = self.header(now, me, by);
         other.contacts.hear(&question, now);
-        let answer = other.head(now, by, me);
+        let answer = other.header(now, by, me);
         self.contacts.hear(&answer, now);
     }
 
-    fn head(&mut self, now: Timestamp, from: &MemberId, to: &MemberId) -> Head {
+    fn header(&mut self, now: Timestamp, from: &MemberId, to: &MemberId) -> Header {
         let place = self.contacts.index_of(to.short()).expect("members write to members");
-        Head {
+        Header {
             cluster: self.view.cluster().tag(),
             sender: from.short(),
             recipient: to.short(),
@@ -80,7 +80,7 @@ impl MemberState {
             accepted: self.acceptor.accepted().map(|a| a.digest.tag()),
             number: self.contacts.at_mut(place).next_number(now),
             echo: self.contacts.take_ack(place, now),
-            ..Head::default()
+            ..Header::default()
         }
     }
 }

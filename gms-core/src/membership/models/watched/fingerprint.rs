@@ -36,7 +36,7 @@ impl World {
         };
         let acks_at_victim: Vec<u64> = shown(setting).map(ack_age).collect();
         let content =
-            |it: &Flight| (it.head.view, it.head.accepted, it.head.flags, self.age(setting, it.sent));
+            |it: &Flight| (it.header.view, it.header.accepted, it.header.flags, self.age(setting, it.sent));
         let in_flight = (peer.from_victim.as_ref().map(content), peer.to_victim.as_ref().map(content));
         digest_of(&(paxos, removal_votes, self.hash_contact(setting, peer), acks_at_victim, in_flight))
     }

@@ -42,7 +42,7 @@ fn hear_all(facts: &mut Facts, ms: u64) {
     for n in 1..9 {
         let Some(record) = facts.contacts.get_mut(&id(n)) else { continue };
         let echo = ack(record.next_number(at(ms)));
-        facts.contacts.hear(&Head { echo, ..head(n, 0, &facts.view, ms) }, at(ms));
+        facts.contacts.hear(&Header { echo, ..header(n, 0, &facts.view, ms) }, at(ms));
     }
 }
 

@@ -3,7 +3,7 @@
 //! Each field has a value of its own, so two fields can't change places unnoticed.
 
 use super::arbitrary::message_of_seed;
-use super::{head, hex, seed_list};
+use super::{header, hex, seed_list};
 use crate::config::{CrashDetection, TimingOverrides};
 use crate::membership::replicas::changeover;
 use crate::message::codec::decode_message;
@@ -33,7 +33,7 @@ pub(super) fn lines() -> String {
 }
 
 fn version_4() -> Vec<String> {
-    let head = Head { wire: WireVersion(4), ..head() };
+    let header = Header { wire: WireVersion(4), ..header() };
     let base = Member {
         roles: (10..40).map(|n| RoleWish::new(format!("job-{n}"))).collect(),
         extensions: vec![(200, vec![1; 40])],
@@ -48,12 +48,12 @@ fn version_4() -> Vec<String> {
     record.extensions.push((201, vec![7, 8]));
     let body = FrameBody::Request(ChangeRequest::Update(record.delta_of(&base).unwrap().delta));
     let mut lines =
-        vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { head: head.clone(), body })))];
+        vec![format!("frame Update {}\n", hex(&encoded_frame(&Frame { header: header.clone(), body })))];
     let segment = NoteBody::Segment { id: 5, index: 1, count: 300, bytes: vec![7] };
     let stopped = NoteBody::Stopped(vec![StoppedTurn::new("job", Token(300), TurnSecret([9; 16]))]);
     let quiet = NoteBody::Quiet(QuietList { round: 5, roster: (300, 7), bits: vec![0, 4] });
     for body in [segment, NoteBody::SegmentAck { id: 5, index: 299 }, stopped, quiet] {
-        let note = Note { head: head.clone(), body };
+        let note = Note { header: header.clone(), body };
         let bytes = encoded_note(&note);
         lines.push(format!("note {} {}\n", note.body.name(), hex(&bytes)));
         assert_eq!(decode_message(&bytes), Ok(Message::Note(note)));
@@ -73,8 +73,8 @@ fn notes() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
         ("NoDatagrams", NoteBody::NoDatagrams),
         ("Stuck", NoteBody::Stuck("job".into())),
     ];
-    let head = Head { wire: WireVersion(4), ..head() };
-    bodies.into_iter().map(move |(name, body)| (name, encoded_note(&Note { head: head.clone(), body })))
+    let header = Header { wire: WireVersion(4), ..header() };
+    bodies.into_iter().map(move |(name, body)| (name, encoded_note(&Note { header: header.clone(), body })))
 }
 
 fn run(first: u32) -> Run {
@@ -231,7 +231,8 @@ fn appended() -> Vec<Example> {
 /// What a replica brings to a cluster, and the changes that it can cause there.
 fn replicas() -> Vec<String> {
     // The row has examples of its own, because it may grow.
-    let note = Note { head: Head { wire: WireVersion(4), ..head() }, body: NoteBody::Schedule("row".into()) };
+    let note =
+        Note { header: Header { wire: WireVersion(4), ..header() }, body: NoteBody::Schedule("row".into()) };
     let mut lines = vec![format!("note Schedule {}\n", hex(&encoded_note(&note)))];
 
     let settings = TimingOverrides {

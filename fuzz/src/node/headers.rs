@@ -1,7 +1,7 @@
-//! Heads: as the sender would write them, or bent in one field or more.
+//! Headers: as the sender would write them, or bent in one field or more.
 
 use gms_core::member::{ClusterTag, ShortId};
-use gms_core::protocol::message::{Echo, Flags, Head};
+use gms_core::protocol::message::{Echo, Flags, Header};
 use gms_core::view::{DigestTag, ViewId};
 
 use super::cast;
@@ -9,30 +9,30 @@ use super::stage::{Stage, beat_of, numbered};
 
 pub use super::stage::{Channel, proper, proper_datagram};
 
-/// A head of `n`, proper in two of three cases.
-pub fn any(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Head {
-    let mut head = numbered(stage, n, channel);
+/// A header of `n`, proper in two of three cases.
+pub fn any(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Header {
+    let mut header = numbered(stage, n, channel);
     let mut bends = 0;
     while bends < 4 && stage.draw.below(3) == 2 {
-        bend(stage, n, channel, &mut head);
+        bend(stage, n, channel, &mut header);
         bends += 1;
     }
-    head
+    header
 }
 
-fn bend(stage: &mut Stage<'_>, n: usize, channel: Channel, head: &mut Head) {
+fn bend(stage: &mut Stage<'_>, n: usize, channel: Channel, header: &mut Header) {
     match stage.draw.below(16) {
         0 => {
             let any = cast::any_cluster(&mut stage.draw).tag();
-            head.cluster = stage.draw.of(&[ClusterTag::NONE, cast::CLUSTER.tag(), any]);
+            header.cluster = stage.draw.of(&[ClusterTag::NONE, cast::CLUSTER.tag(), any]);
         }
-        1 => head.recipient = if stage.draw.one_in(2) { ShortId::default() } else { stage.id().short() },
-        2 => head.sender = stage.id().short(),
-        3..=5 => head.view = ViewId(stage.draw.number(head.view.0)),
-        6..=8 => head.accepted = Some(accepted(stage)),
+        1 => header.recipient = if stage.draw.one_in(2) { ShortId::default() } else { stage.id().short() },
+        2 => header.sender = stage.id().short(),
+        3..=5 => header.view = ViewId(stage.draw.number(header.view.0)),
+        6..=8 => header.accepted = Some(accepted(stage)),
         9..=10 => {
             let bits = stage.draw.byte();
-            head.flags = Flags {
+            header.flags = Flags {
                 isolated: bits & 1 != 0,
                 sick: bits & 2 != 0,
                 paused: bits & 4 != 0,
@@ -40,21 +40,21 @@ fn bend(stage: &mut Stage<'_>, n: usize, channel: Channel, head: &mut Head) {
             };
         }
         11..=12 => {
-            head.number = stage.draw.number(head.number);
+            header.number = stage.draw.number(header.number);
             // Half of the time the peer goes on from there.
             if stage.draw.one_in(2) {
                 match channel {
-                    Channel::Datagram => stage.peers[n].number = head.number,
-                    Channel::Stream => stage.peers[n].frame_number = head.number,
+                    Channel::Datagram => stage.peers[n].number = header.number,
+                    Channel::Stream => stage.peers[n].frame_number = header.number,
                 }
             }
         }
-        13 => head.echo = None,
+        13 => header.echo = None,
         _ => {
             let near = stage.peers[n].heard.unwrap_or(1);
             let number = stage.draw.number(near);
             let age_us = stage.draw.of(&[0, 1_000, 1_000_000, 60_000_000, u32::MAX]);
-            head.echo = Some(Echo { number, age_us });
+            header.echo = Some(Echo { number, age_us });
         }
     }
 }

@@ -42,7 +42,7 @@ pub struct Echo {
 
 /// A message header. The default is that of a process in no cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
-pub struct Head {
+pub struct Header {
     /// The wire version of the message.
     pub wire: WireVersion,
     /// The sender's cluster; [`ClusterTag::NONE`] before it is in one.
