@@ -22,7 +22,7 @@ pub use change_request::ChangeRequest;
 pub use check::{CheckAnswer, CheckRequest};
 pub use datagram::{Answers, Asked, ClusterInfo, Datagram, DatagramBody, Membership, SuspectRequest};
 pub use frame::{Frame, FrameBody};
-pub use header::{Echo, Flags, Header};
+pub use header::{Ack, Flags, Header};
 pub use ids::{AccusationId, CheckId, RequestId};
 pub use note::{Note, NoteBody, QuietList};
 pub(crate) use refusal::JoinRefusal;

@@ -6,9 +6,9 @@
 //! what catches each fault.
 //!
 //! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.
-//! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, an
-//! *echo* is an ack, and the *rest* is a cluster's startup grace period. A *turn* is one term of
-//! owning a role, a *slot* is a scheduled run, and a *memo* is a snapshot.
+//! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, the
+//! *rest* is a cluster's startup grace period. A *turn* is one term of owning a role, a *slot* is a
+//! scheduled run, and a *memo* is a snapshot.
 //!
 //! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
 //! another program that holds a role through a member, under a lease from that member. The *seeds*
@@ -103,9 +103,9 @@ faults! {
     /// st-2: half is a majority.
     HalfIsMajority,
     /// st-3: an ack counts from its arrival, not from when the acked datagram was sent.
-    EchoCountsFromArrival,
+    AckCountsFromArrival,
     /// st-3: acks of members that are in a newer view count.
-    NewerEchoesCount,
+    NewerAcksCount,
     /// st-3: acks of members that accepted another change count.
     OtherAcceptedCounts,
     /// st-3: a member that accepts its own removal keeps its quorum.
@@ -115,7 +115,7 @@ faults! {
     /// vw-20: a removal vote is granted before the suspect was silent for R.
     RemovalVoteBeforeR,
     /// vw-20: a voter grants a removal vote before its last ack has expired.
-    EchoNotWaitedFor,
+    AckNotWaitedFor,
     /// vw-20: a voter keeps acking the suspect while its removal vote is pending.
     NoHold,
     /// vw-20: a voter does not report that it has heard the suspect.
@@ -123,7 +123,7 @@ faults! {
     /// vw-21: contact takes a granted removal vote back.
     RemovalVoteTakenBack,
     /// vw-21: acks go on after a removal vote was granted.
-    EchoAfterGrant,
+    AckAfterGrant,
     /// vw-21: removal votes from one view count in the next.
     RemovalVotesOutliveBase,
     /// vw-23: no member reports an unfinished view change.
@@ -157,7 +157,7 @@ faults! {
     /// st-7: a joiner ignores the startup grace period.
     JoinersDontRest,
     /// st-7: acks from the startup grace period count for a lease.
-    OldEchoesEndRest,
+    OldAcksEndRest,
     /// st-8: a coordinator that does nothing is never succeeded.
     IdleCoordinatorStays,
     /// st-10: tokens start again with each cluster.

@@ -249,8 +249,8 @@ pub(crate) fn encoded_note(note: &Note) -> Vec<u8> {
 }
 
 /// The ack of datagram `number`, which was sent without delay.
-pub(crate) const fn ack(number: u64) -> Option<Echo> {
-    Some(Echo { number, age_us: 0 })
+pub(crate) const fn ack(number: u64) -> Option<Ack> {
+    Some(Ack { number, age_us: 0 })
 }
 
 impl Contacts {

@@ -10,7 +10,7 @@ use gms_core::engine::roles::{ClaimCall, ClaimRelease};
 use gms_core::engine::{Engine, Input, Node, Output, Past, Setup, Update};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::message::{
-    Answers, Datagram, DatagramBody, Echo, Frame, FrameBody, Header, Installation,
+    Ack, Answers, Datagram, DatagramBody, Frame, FrameBody, Header, Installation,
 };
 use gms_core::roles::{ClaimId, ClaimRequest, Order};
 use gms_core::seeds::{SeedList, SeedName};
@@ -88,7 +88,7 @@ impl Stage {
             recipient: member(ME).id.short(),
             view: self.view.id(),
             number,
-            echo: (acked > 0).then_some(Echo { number: acked, age_us: 100 }),
+            ack: (acked > 0).then_some(Ack { number: acked, age_us: 100 }),
             ..Header::default()
         }
     }

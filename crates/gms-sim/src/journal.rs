@@ -150,12 +150,12 @@ fn event_text(event: &Event) -> String {
     }
 }
 
-/// Formats the header fields that explain behaviour: view, sequence number, echo (ack), accepted
+/// Formats the header fields that explain behaviour: view, sequence number, ack, accepted
 /// change and flags.
 fn header_text(header: &Header) -> String {
     let mut text = format!(" [v{} n{}", header.view, header.number);
-    if let Some(echo) = header.echo {
-        let _ = write!(text, " e{}-{}us", echo.number, echo.age_us);
+    if let Some(ack) = header.ack {
+        let _ = write!(text, " e{}-{}us", ack.number, ack.age_us);
     }
     if let Some(accepted) = header.accepted {
         let _ = write!(text, " accepted {:02x}{:02x}", accepted.0[0], accepted.0[1]);

@@ -18,7 +18,7 @@ use gms_core::engine::{Engine, Input, Node, Setup, WatchId};
 use gms_core::event::StopReason;
 use gms_core::followers::MemberList;
 use gms_core::member::{Endpoint, Member, MemberId};
-use gms_core::protocol::message::{CheckRequest, Datagram, Echo};
+use gms_core::protocol::message::{Ack, CheckRequest, Datagram};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::{CheckHandle, WatchReport};
@@ -366,9 +366,9 @@ impl Process {
     pub(crate) fn reads(&mut self, datagram: &Datagram, at: Timestamp, sender_ran: bool) {
         let Some(woke) = self.deceived.and_then(|nap| nap.woke) else { return };
         let Some(view) = self.node().view() else { return self.deceived = None };
-        let echoes_old = |echo: Echo| woke + Duration::from_micros(u64::from(echo.age_us)) >= at;
+        let acks_old = |ack: Ack| woke + Duration::from_micros(u64::from(ack.age_us)) >= at;
         let is_told = sender_ran
-            && datagram.header.echo.is_some_and(echoes_old)
+            && datagram.header.ack.is_some_and(acks_old)
             && view.by_short(datagram.header.sender).is_some();
         if at > woke && is_told || at > woke + view.timing().member_timeout * 2 {
             self.deceived = None;

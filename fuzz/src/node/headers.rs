@@ -1,7 +1,7 @@
 //! Headers: as the sender would write them, or bent in one field or more.
 
 use gms_core::member::{ClusterTag, ShortId};
-use gms_core::protocol::message::{Echo, Flags, Header};
+use gms_core::protocol::message::{Ack, Flags, Header};
 use gms_core::view::{DigestTag, ViewId};
 
 use super::cast;
@@ -49,12 +49,12 @@ fn bend(stage: &mut Stage<'_>, n: usize, channel: Channel, header: &mut Header) 
                 }
             }
         }
-        13 => header.echo = None,
+        13 => header.ack = None,
         _ => {
             let near = stage.peers[n].heard.unwrap_or(1);
             let number = stage.draw.number(near);
             let age_us = stage.draw.of(&[0, 1_000, 1_000_000, 60_000_000, u32::MAX]);
-            header.echo = Some(Echo { number, age_us });
+            header.ack = Some(Ack { number, age_us });
         }
     }
 }

@@ -11,7 +11,7 @@ use gms_core::engine::{Engine, FrameToken, Input, Node, Output, ProbeId, Setup, 
 use gms_core::event::Event;
 use gms_core::member::{ClusterId, MemberId};
 use gms_core::protocol::message::{
-    AccusationId, Answers, Ballot, CheckId, Datagram, DatagramBody, Echo, Frame, FrameBody, Header,
+    AccusationId, Ack, Answers, Ballot, CheckId, Datagram, DatagramBody, Frame, FrameBody, Header,
     Installation, RequestId,
 };
 use gms_core::transport::{Destination, ReplyHandle};
@@ -382,14 +382,14 @@ pub fn numbered(stage: &mut Stage<'_>, n: usize, channel: Channel) -> Header {
         Channel::Stream => &mut peer.frame_number,
     };
     *counter = counter.saturating_add(1);
-    let (number, echo) = (*counter, peer.heard.map(|number| Echo { number, age_us: 10 }));
+    let (number, ack) = (*counter, peer.heard.map(|number| Ack { number, age_us: 10 }));
     Header {
         cluster: stage.cluster().tag(),
         sender: cast::id_of(n).short(),
         recipient: stage.node().me().id.short(),
         view: ViewId(stage.view_number().max(1)),
         number,
-        echo,
+        ack,
         ..Header::default()
     }
 }

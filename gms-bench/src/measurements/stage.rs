@@ -18,7 +18,7 @@ use gms_core::config::{Config, HeartbeatRecipients, TimingOverrides};
 use gms_core::engine::{Input, Node, Output, Past};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::protocol::message::{
-    Answers, Datagram, DatagramBody, Decided, Echo, Frame, FrameBody, Header, Installation,
+    Ack, Answers, Datagram, DatagramBody, Decided, Frame, FrameBody, Header, Installation,
 };
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::transport::ReplyHandle;
@@ -225,7 +225,7 @@ pub fn heartbeat(view: &View, from: usize, number: u64, acked: u64) -> Datagram 
         recipient: short(ME),
         view: view.id(),
         number,
-        echo: (acked > 0).then_some(Echo { number: acked, age_us: 100_000 }),
+        ack: (acked > 0).then_some(Ack { number: acked, age_us: 100_000 }),
         ..Header::default()
     };
     Datagram { header, body: DatagramBody::Heartbeat { answers: Answers::Nothing } }

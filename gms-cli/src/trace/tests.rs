@@ -11,7 +11,7 @@ use gms_core::event::Event;
 use gms_core::evidence::{ProbeOutcome, Reason};
 use gms_core::member::{ClusterId, ClusterTag, Endpoint, Member, MemberId, ShortId};
 use gms_core::protocol::message::{
-    Answers, CheckAnswer, CheckRequest, Datagram, DatagramBody, Echo, Flags, Frame, FrameBody, Header,
+    Ack, Answers, CheckAnswer, CheckRequest, Datagram, DatagramBody, Flags, Frame, FrameBody, Header,
     RequestId,
 };
 use gms_core::trace::{StepKind, TraceSink as _, TraceStep};
@@ -50,7 +50,7 @@ fn header(sender: u8, recipient: ShortId) -> Header {
         accepted: None,
         flags: Flags { isolated: true, ..Flags::default() },
         number: 17,
-        echo: Some(Echo { number: 12, age_us: 5 }),
+        ack: Some(Ack { number: 12, age_us: 5 }),
     }
 }
 

@@ -185,7 +185,7 @@ impl<L: Lines> JsonTrace<L> {
         put(object, "peer_addr", addr.map(|a| a.to_string()));
         put(object, "view", header.view.0);
         put(object, "number", header.number);
-        if let Some(ack) = header.echo {
+        if let Some(ack) = header.ack {
             put(object, "echo", ack.number);
         }
         let flags: Vec<&str> = header.flags.names().collect();

@@ -1,7 +1,7 @@
 //! Keeps one record per member of the view: when we last heard it, and when it last heard us.
 //!
-//! Datagrams carry a sequence number, and headers ack the newest datagram from their recipient
-//! (an [`Echo`]). From these, a [`Record`] tracks:
+//! Datagrams carry a sequence number, and headers ack the newest datagram from their recipient.
+//! From these, a [`Record`] tracks:
 //!
 //! - when we last heard the member, moved forward by pauses of our own process, so that failure
 //!   detection does not mistake those for silence;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{MemberId, ShortId};
-use crate::message::{Answers, Echo, Header};
+use crate::message::{Ack, Answers, Header};
 use crate::time::Timestamp;
 use crate::view::{Change, Index, View, ViewId};
 
@@ -190,7 +190,7 @@ impl Contacts {
     }
 
     /// Returns the ack for the member at `index`, and records it as sent.
-    pub(crate) fn take_ack(&mut self, index: usize, now: Timestamp) -> Option<Echo> {
+    pub(crate) fn take_ack(&mut self, index: usize, now: Timestamp) -> Option<Ack> {
         self.records[index].take_ack(now)
     }
 }

@@ -42,7 +42,7 @@ pub(crate) fn heard_until(
     let accepted = pending.map(|p| p.tag);
     // The voter must be in an older view, or in ours with no accepted change that we lack.
     let counts = |shown: Shown| {
-        planted!(NewerEchoesCount => if shown.view > view.id() { return true; });
+        planted!(NewerAcksCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
         let agrees = shown.accepted.is_none() || shown.accepted == accepted;
         shown.view < view.id() || shown.view == view.id() && agrees

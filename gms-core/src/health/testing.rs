@@ -170,7 +170,7 @@ impl Fixture {
             view: self.view.id(),
             flags,
             number: self.numbers[usize::from(n)],
-            echo: ack.map(|number| Echo { number, age_us: 0 }),
+            ack: ack.map(|number| Ack { number, age_us: 0 }),
             ..Header::default()
         };
         let index = self.view.place(&id(n)).expect("a member");

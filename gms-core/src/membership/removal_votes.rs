@@ -144,7 +144,7 @@ impl RemovalVotes {
     /// Whether this member must not ack messages from `id`.
     //= docs/protocol.md#vw-21
     pub(crate) fn withholds_ack(&self, id: &MemberId) -> bool {
-        planted!(EchoAfterGrant => return false);
+        planted!(AckAfterGrant => return false);
         self.votes.get(id).is_some_and(|vote| vote.withholds_ack) || self.lingering.contains_key(id)
     }
 
@@ -205,7 +205,7 @@ impl RemovalVotes {
         let needed = silence_needed(facts);
         facts.contacts.get(id).map_or(Timestamp::FAR_FUTURE, |record| {
             let silent = record.last_contact() + needed;
-            planted!(EchoNotWaitedFor => return silent.max(self.may_grant_from));
+            planted!(AckNotWaitedFor => return silent.max(self.may_grant_from));
             let since = record.newest_acked().map_or(silent, |acked| silent.max(acked + needed));
             since.max(self.may_grant_from)
         })

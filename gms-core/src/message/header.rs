@@ -33,7 +33,7 @@ impl Flags {
 
 /// An ack of the newest datagram received from the recipient.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
-pub struct Echo {
+pub struct Ack {
     /// The acknowledged sequence number.
     pub number: u64,
     /// Microseconds since that datagram was read from the socket. Saturates at `u32::MAX`.
@@ -61,5 +61,5 @@ pub struct Header {
     /// counted separately.
     pub number: u64,
     /// The ack of the last datagram from this recipient.
-    pub echo: Option<Echo>,
+    pub ack: Option<Ack>,
 }

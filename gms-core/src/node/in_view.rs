@@ -48,7 +48,7 @@ use crate::membership::shedding::Shedding;
 use crate::membership::trial::Trial;
 use crate::membership::view_transfer::ViewTransfer;
 use crate::membership::{abandon, removal_votes, succession};
-use crate::message::{Echo, Flags};
+use crate::message::{Ack, Flags};
 use crate::model::proof::WatchEnd;
 use crate::node::channels::Channels;
 use crate::roles;
@@ -271,7 +271,7 @@ impl InView {
 
     /// Takes the ack for the member at `index`. A vote to remove that member withholds it.
     //= docs/protocol.md#vw-21
-    pub(super) fn take_ack(&mut self, index: usize) -> Option<Echo> {
+    pub(super) fn take_ack(&mut self, index: usize) -> Option<Ack> {
         let is_withheld = self.agreement.removal_votes.withholds_ack(&self.facts.contacts.at(index).id());
         if is_withheld || self.skips_acks(index) {
             None

@@ -131,7 +131,7 @@ impl Node {
             }
             let is_doubted = !self.is_multiplexed && member.channels.doubts_datagrams(&member.facts, index);
             header.recipient = m.member.id.short();
-            header.echo = member.take_ack(index);
+            header.ack = member.take_ack(index);
             header.number = member.facts.contacts.at_mut(index).next_number(self.now);
             let body = DatagramBody::Heartbeat { answers: Answers::Nothing };
             let datagram = Datagram { header: header.clone(), body };
@@ -248,7 +248,7 @@ impl Node {
         let index = member.facts.contacts.index_of(to.short())?;
         let endpoint = Some(member.facts.view.at(index)).filter(|m| m.member.id == *to)?.member.endpoint;
         header.wire = member.facts.view.wire_version();
-        header.echo = member.take_ack(index);
+        header.ack = member.take_ack(index);
         let record = member.facts.contacts.at_mut(index);
         header.number = match counter {
             HeaderCounter::Datagram => record.next_number(self.now),

@@ -57,7 +57,7 @@ fn install(change: Change) -> FrameBody {
 /// A frame that shows that `from` has got datagram `number`.
 fn acking(from: u8, to: u8, view: &View, number: u64) -> Input {
     let input = frame(from, to, view, 1, FrameBody::Installed { view: view.id() });
-    with_header(input, |header| header.echo = ack(number))
+    with_header(input, |header| header.ack = ack(number))
 }
 
 /// A datagram or a frame after a change of its header.
@@ -304,7 +304,7 @@ fn only_the_first_heartbeat_is_answered() {
     let (mut node, view) = settled(1);
     let first = reply(&mut node, 1_010, heartbeat(0, 1, &view, 1));
     let [Output::Send { to, datagram }] = first.as_slice() else { panic!("{first:?}") };
-    assert_eq!((*to, datagram.header.echo.map(|echo| echo.number)), (addr(0), Some(1)));
+    assert_eq!((*to, datagram.header.ack.map(|ack| ack.number)), (addr(0), Some(1)));
     assert_eq!(reply(&mut node, 1_020, heartbeat(0, 1, &view, 2)), []);
 }
 
@@ -350,7 +350,7 @@ fn an_accepted_change_without_install_is_unfinished() {
 //= docs/protocol.md#st-3
 fn accepting_ones_own_expulsion_isolates_first() {
     let (mut node, view) = settled(2);
-    reply(&mut node, 1_010, with_header(heartbeat(0, 2, &view, 1), |header| header.echo = ack(1)));
+    reply(&mut node, 1_010, with_header(heartbeat(0, 2, &view, 1), |header| header.ack = ack(1)));
     let change = Change { expelled: vec![expelled(2)], ..Change::empty(&view, id(0)) };
     let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change };
     let said = reply(&mut node, 1_020, frame(0, 2, &view, 1, proposal));

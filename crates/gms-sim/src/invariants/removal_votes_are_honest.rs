@@ -1,13 +1,13 @@
 //! Invariant: a voter helps to remove a silent member only after it has stopped renewing that
 //! member's lease.
 //!
-//! A member that is cut off keeps acting until its lease ends, and the voters' acks (*echoes*)
+//! A member that is cut off keeps acting until its lease ends, and the voters' acks
 //! renew that lease. So a vote to remove it binds the voter for as long as the member
 //! list (view) stays the same. With R as 1.25 member timeouts, the rules are (vw-20, vw-21):
 //!
 //! - The voter has not heard the suspect for R.
-//! - It has echoed no datagram that it read from the suspect within the last R.
-//! - It sends the suspect no more echoes in that view.
+//! - It has acked no datagram that it read from the suspect within the last R.
+//! - It sends the suspect no more acks in that view.
 //!
 //! Together they make the lease end before the removal (p-5). Rule numbers refer to
 //! `docs/protocol.md`.
@@ -27,14 +27,14 @@ use crate::observe::{Look, Observer};
 
 use super::recent::Recent;
 
-/// Echoes carry their age in whole microseconds.
+/// Acks carry their age in whole microseconds.
 const ROUNDING: Duration = Duration::from_micros(1);
 
-/// Follows what members echo and grant, by their own clocks.
+/// Follows what members ack and grant, by their own clocks.
 #[derive(Debug, Default)]
 pub(crate) struct RemovalVotesAreHonest {
-    /// By voter and suspect: when the voter read the newest datagram that it has echoed.
-    echoed: BTreeMap<(usize, usize), Timestamp>,
+    /// By voter and suspect: when the voter read the newest datagram that it has acked.
+    acked: BTreeMap<(usize, usize), Timestamp>,
     /// The removal votes granted, by view, voter and suspect.
     granted: Recent<(ClusterTag, ViewId, usize, MemberId)>,
     /// The requests for removal votes. A proposer grants its own without a message, so the time of
@@ -47,20 +47,20 @@ pub(crate) struct RemovalVotesAreHonest {
 }
 
 impl RemovalVotesAreHonest {
-    /// Records the echo in a header that `by` sends. Fails if `by` has voted to remove the recipient.
+    /// Records the ack in a header that `by` sends. Fails if `by` has voted to remove the recipient.
     fn said(&mut self, look: Look<'_>, by: usize, header: &Header) -> Result<(), String> {
-        let (Some(echo), Some(to)) = (header.echo, look.truth.process_of_short(header.recipient)) else {
+        let (Some(ack), Some(to)) = (header.ack, look.truth.process_of_short(header.recipient)) else {
             return Ok(());
         };
         let process = &look.processes[by];
-        let read_at = process.clock.local(look.now) - Duration::from_micros(u64::from(echo.age_us));
-        let newest = self.echoed.entry((by, to)).or_insert(read_at);
+        let read_at = process.clock.local(look.now) - Duration::from_micros(u64::from(ack.age_us));
+        let newest = self.acked.entry((by, to)).or_insert(read_at);
         *newest = read_at.max(*newest);
         let subject = look.processes[to].member();
         if self.granted.contains_key(&(header.cluster, header.view, by, subject.id)) {
             let (me, name) = (&process.member().name, &subject.name);
             return Err(format!(
-                "{me} echoed {name}, for whose removal from view {} it had voted",
+                "{me} acked {name}, for whose removal from view {} it had voted",
                 header.view
             ));
         }
@@ -92,11 +92,11 @@ impl RemovalVotesAreHonest {
             let age = local.since(heard);
             return Err(format!("{me} voted in view {base} to remove {name}, heard {age:?} before"));
         }
-        let echoed = self.echoed.get(&(by, suspect));
-        if let Some(read) = echoed.filter(|read| local.since(**read) + ROUNDING < needed) {
+        let acked = self.acked.get(&(by, suspect));
+        if let Some(read) = acked.filter(|read| local.since(**read) + ROUNDING < needed) {
             let age = local.since(*read);
             return Err(format!(
-                "{me} voted in view {base} to remove {name}, and had echoed what was {age:?} old"
+                "{me} voted in view {base} to remove {name}, and had acked what was {age:?} old"
             ));
         }
         Ok(())
@@ -153,7 +153,7 @@ impl Observer for RemovalVotesAreHonest {
 #[cfg(test)]
 mod tests {
     use gms_core::member::ShortId;
-    use gms_core::protocol::message::Echo;
+    use gms_core::protocol::message::Ack;
 
     use super::super::testing::{T, assert_breaks, formed, id, view};
     use super::*;
@@ -165,7 +165,7 @@ mod tests {
             recipient,
             view,
             number: 1,
-            echo: Some(Echo { number: 1, age_us: 0 }),
+            ack: Some(Ack { number: 1, age_us: 0 }),
             ..Header::default()
         }
     }
@@ -182,18 +182,18 @@ mod tests {
     }
 
     #[test]
-    fn an_echo_before_or_after_the_vote_is_seen() {
+    fn an_ack_before_or_after_the_vote_is_seen() {
         let mut world = formed(3);
         let base = view(&world);
         let vote = (base.cluster().tag(), base.id(), id(&world, 2));
-        let echo = header(base.cluster().tag(), base.id(), id(&world, 2).short());
+        let ack = header(base.cluster().tag(), base.id(), id(&world, 2).short());
         world.inflict(Fault::Down { host: 2 });
         world.run_for(T * 13 / 10);
         let mut observer = RemovalVotesAreHonest::default();
-        observer.said(world.look(), 1, &echo).unwrap();
-        assert_breaks(observer.granted(world.look(), 1, vote), "had echoed what was");
+        observer.said(world.look(), 1, &ack).unwrap();
+        assert_breaks(observer.granted(world.look(), 1, vote), "had acked what was");
         let mut observer = RemovalVotesAreHonest::default();
         observer.granted(world.look(), 1, vote).unwrap();
-        assert_breaks(observer.said(world.look(), 1, &echo), "it had voted");
+        assert_breaks(observer.said(world.look(), 1, &ack), "it had voted");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests clusters of more than 128 members, whose voters must not be flooded by the others.
 //!
 //! At this size, a member sends heartbeats only to the *seeds* (voting members) and to a few
-//! neighbours in the monitoring ring. The seeds' *echoes* (acks) renew its lease, and without them
+//! neighbours in the monitoring ring. The seeds' acks renew its lease, and without them
 //! it reports `Isolated`. The tests bound the traffic, and check that stalled seeds or mass
 //! failures hide no death.
 //!
@@ -24,7 +24,7 @@ fn seeds_answer_heartbeats_and_send_no_more_for_it() {
     world.pass(T);
     let sent = datagrams_in(&mut world, T);
     assert!(sent <= 5 * 9 * MEMBERS as u64, "{sent} datagrams in five intervals");
-    // Seeds must echo at once. An echo that waited for their next heartbeat would leave as little
+    // Seeds must ack at once. An ack that waited for their next heartbeat would leave as little
     // as 0.6 T of the lease.
     world.each(SEEDS, |host| Fault::Stop { host });
     world.pass(T * 78 / 100);

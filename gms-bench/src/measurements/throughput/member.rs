@@ -14,7 +14,7 @@ use bytes::Bytes;
 use gms_core::clock;
 use gms_core::engine::Input;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
-use gms_core::protocol::message::{Datagram, Echo};
+use gms_core::protocol::message::{Ack, Datagram};
 use gms_core::transport::{Incoming, Outgoing, Transport, TransportError};
 
 use crate::harness::{nanos, now, process_cpu};
@@ -105,7 +105,7 @@ impl Member {
             let Incoming::Datagram { from, received_at, bytes } = arrival else { continue };
             let datagram = decode_datagram(&bytes)?;
             answer.header.recipient = datagram.header.sender;
-            answer.header.echo = Some(Echo { number: datagram.header.number, age_us: 0 });
+            answer.header.ack = Some(Ack { number: datagram.header.number, age_us: 0 });
             let input = Input::Datagram { from, received_at: received_at.min(stage.now), datagram };
             stage.node.step(stage.now, input);
             if stage.node.dropped().is_none() {
@@ -148,6 +148,6 @@ mod tests {
         let mut arrived = Vec::new();
         peer.receive(&mut arrived).await.unwrap();
         let [Incoming::Datagram { bytes, .. }] = &arrived[..] else { panic!("{arrived:?}") };
-        assert_eq!(decode_datagram(bytes).unwrap().header.echo.unwrap().number, FIRST_NUMBER);
+        assert_eq!(decode_datagram(bytes).unwrap().header.ack.unwrap().number, FIRST_NUMBER);
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use gms_core::clock;
 use gms_core::protocol::codec::{decode_datagram, encode_datagram};
-use gms_core::protocol::message::{Datagram, Echo, Header};
+use gms_core::protocol::message::{Ack, Datagram, Header};
 use gms_core::transport::{Incoming, Outgoing, Transport, TransportError};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -82,7 +82,7 @@ async fn beat(
     loop {
         send(&*peer, to, &heartbeat).await?;
         if let Ok(answer) = timeout(LOST_AFTER, answer_to(&*peer, &heartbeat.header)).await {
-            heartbeat.header.echo = Some(Echo { number: answer?.header.number, age_us: 0 });
+            heartbeat.header.ack = Some(Ack { number: answer?.header.number, age_us: 0 });
         }
         heartbeat.header.number += 1;
     }
@@ -97,7 +97,7 @@ async fn answer_to(peer: &dyn Transport, sent: &Header) -> Result<Datagram, Tran
     let acks = |answer: &Datagram| {
         // The bare loop returns the heartbeat itself.
         let is_returned = answer.header == *sent;
-        is_returned || answer.header.echo.is_some_and(|echo| echo.number == sent.number)
+        is_returned || answer.header.ack.is_some_and(|echo| echo.number == sent.number)
     };
     loop {
         let mut arrived = Vec::new();

@@ -2,7 +2,7 @@
 //!
 //! Our *lease*, the right to act for the cluster, depends on when peers last heard us. To learn
 //! that without comparing clocks, we number our datagrams and remember their send times. The peer's
-//! headers carry an ack ([`Echo`]): the newest number that it received, and how long ago. That also
+//! headers carry an [`Ack`]: the newest number that it received, and how long ago. That also
 //! gives the round trip and the packet loss.
 //!
 //! The hard case is a peer with a newer view than ours. That view may remove us, so the peer's acks
@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use crate::message::{Echo, Flags, Header};
+use crate::message::{Ack, Flags, Header};
 use crate::time::Timestamp;
 use crate::view::{DigestTag, ViewId};
 
@@ -137,11 +137,11 @@ impl Exchange {
     }
 
     /// Returns the ack of the newest datagram, and records it as sent.
-    pub(super) fn take_ack(&mut self, now: Timestamp) -> Option<Echo> {
+    pub(super) fn take_ack(&mut self, now: Timestamp) -> Option<Ack> {
         let (number, received) = self.newest?;
         self.newest_acked = Some(received);
         let age = u32::try_from(now.since(received).as_micros()).unwrap_or(u32::MAX);
-        Some(Echo { number, age_us: age })
+        Some(Ack { number, age_us: age })
     }
 
     /// Records a received datagram's number. Returns whether it is the highest so far. The peer
@@ -173,7 +173,7 @@ impl Exchange {
 
     /// Records the ack in `header`, and returns what it proves.
     pub(super) fn handle_ack(&mut self, header: &Header, installed: ViewId, at: Timestamp) -> Option<Proof> {
-        let ack = header.echo?;
+        let ack = header.ack?;
         let known = ack.number > self.before_first
             && ack.number <= self.last_number
             && self.last_number - ack.number < SENT_MEMORY as u64;
@@ -189,7 +189,7 @@ impl Exchange {
         // Date the ack by when it was written. We may have read it much later.
         self.sample_outbound_loss(ack.number, at.min(sent + held));
         let shown = Shown { view: header.view, accepted: header.accepted };
-        planted!(EchoCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
+        planted!(AckCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f64(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
     }

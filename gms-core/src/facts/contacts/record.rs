@@ -2,7 +2,7 @@
 //!
 //! Failure detection measures silence from the last *contact*. A message counts as contact only if
 //! its sequence number is new, and its sender is neither `isolated` (without a quorum) nor `sick`.
-//! Its ack ([`Echo`]) shows when the peer last heard us.
+//! Its [`Ack`] shows when the peer last heard us.
 //!
 //! In big clusters, silence can be normal. A peer that is not *expected* sends us no heartbeats.
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::config::Timing;
 use crate::member::MemberId;
-use crate::message::{Answers, Echo, Flags, Header};
+use crate::message::{Ack, Answers, Flags, Header};
 use crate::time::Timestamp;
 use crate::view::ViewId;
 use crate::view::reach::POLL_INTERVALS;
@@ -252,7 +252,7 @@ impl Record {
     }
 
     /// Returns the ack for the next message, and records it as sent.
-    pub(crate) fn take_ack(&mut self, now: Timestamp) -> Option<Echo> {
+    pub(crate) fn take_ack(&mut self, now: Timestamp) -> Option<Ack> {
         self.exchange.as_mut()?.take_ack(now)
     }
 

@@ -62,8 +62,8 @@ fn numbers_go_on_when_a_member_comes_in_again() {
     contacts.install(&view_of(3), at(40));
     assert_eq!(contacts.at_mut(2).next_number(at(50)), 3);
     assert_eq!(contacts.at_mut(1).next_number(at(50)), 1, "it stayed");
-    let proof = |contacts: &mut Contacts, number, echo| {
-        contacts.hear(&Header { echo, ..header(2, number) }, at(60)).proof.map(|proof| proof.sent)
+    let proof = |contacts: &mut Contacts, number, ack| {
+        contacts.hear(&Header { ack, ..header(2, number) }, at(60)).proof.map(|proof| proof.sent)
     };
     assert_eq!(proof(&mut contacts, 1, ack(2)), None, "that went to the first one");
     assert_eq!(proof(&mut contacts, 2, ack(3)), Some(at(50)));
@@ -89,7 +89,7 @@ fn isolated_and_sick_members_are_acked_only() {
         assert!(contact.fresh);
         assert!(!contact.counts);
         assert_eq!(contacts.at(1).real_last_contact(), None);
-        assert_eq!(contacts.take_ack(1, at(42)), Some(Echo { number: 3, age_us: 2_000 }));
+        assert_eq!(contacts.take_ack(1, at(42)), Some(Ack { number: 3, age_us: 2_000 }));
         assert_eq!(contacts.at(1).newest_acked(), Some(at(40)));
     }
 }
@@ -107,7 +107,7 @@ fn streams_have_numbers_of_their_own() {
 fn an_ack_proves_when_a_datagram_was_sent() {
     let mut contacts = contacts();
     let number = contacts.at_mut(1).next_number(at(100));
-    let header = Header { echo: Some(Echo { number, age_us: 1_000 }), ..header(1, 1) };
+    let header = Header { ack: Some(Ack { number, age_us: 1_000 }), ..header(1, 1) };
     let contact = contacts.hear(&header, at(103));
     assert_eq!(contact.sent_after(), Some(at(100)));
     assert_eq!(contacts.at(1).acked(|shown| shown.view == ViewId(2)), Some(at(100)));
@@ -121,7 +121,7 @@ fn an_ack_proves_when_a_datagram_was_sent() {
 fn an_ack_of_nothing_sent_proves_nothing() {
     let mut contacts = contacts();
     contacts.at_mut(1).next_number(at(100));
-    let forged = Header { echo: ack(2), ..header(1, 1) };
+    let forged = Header { ack: ack(2), ..header(1, 1) };
     assert_eq!(contacts.hear(&forged, at(101)).sent_after(), None);
     assert_eq!(contacts.at(1).acked(|_| true), None);
 }
@@ -180,7 +180,7 @@ fn the_newest_32_send_times_are_known() {
         assert_eq!(contacts.at_mut(1).next_number(at(n)), n);
     }
     let mut acked = |number: u64, carrier: u64| {
-        contacts.hear(&Header { echo: ack(number), ..header(1, carrier) }, at(200)).sent_after()
+        contacts.hear(&Header { ack: ack(number), ..header(1, carrier) }, at(200)).sent_after()
     };
     assert_eq!(acked(68, 1), None, "33 numbers back");
     assert_eq!(acked(69, 2), Some(at(69)));
@@ -238,12 +238,12 @@ fn an_ack_read_late_shows_no_loss() {
         let mut contacts = contacts();
         for round in 1..=60 {
             let number = contacts.send(1, at(round * 200));
-            let echo = if round % 2 == 0 {
-                Echo { number: number - 1, age_us }
+            let ack = if round % 2 == 0 {
+                Ack { number: number - 1, age_us }
             } else {
-                Echo { number, age_us: 79_000 }
+                Ack { number, age_us: 79_000 }
             };
-            contacts.hear(&Header { echo: Some(echo), ..header(1, round) }, at(round * 200 + 80));
+            contacts.hear(&Header { ack: Some(ack), ..header(1, round) }, at(round * 200 + 80));
         }
         assert_eq!(contacts.at(1).link().loss_out(), loss);
     }
@@ -256,8 +256,8 @@ fn acks_of_later_views_evict_none_that_the_lease_needs() {
     // View 2 is installed.
     for view in [1, 3, 4, 5, 6, 7, 8] {
         let number = contacts.at_mut(1).next_number(at(view));
-        let echo = Some(Echo { number, age_us: 0 });
-        contacts.hear(&Header { view: ViewId(view), echo, ..header(1, view) }, at(view));
+        let ack = Some(Ack { number, age_us: 0 });
+        contacts.hear(&Header { view: ViewId(view), ack, ..header(1, view) }, at(view));
     }
     let is_kept = |view: &u64| contacts.at(1).acked(|shown| shown.view == ViewId(*view)).is_some();
     assert_eq!(Vec::from_iter((1..=8).filter(is_kept)), [1, 3, 4, 5, 8]);

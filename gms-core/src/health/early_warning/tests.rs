@@ -30,8 +30,8 @@ impl Observer {
     fn hears(&mut self, n: u8) {
         // A peer that never acked would look deaf, and get link tests.
         let record = self.facts.contacts.get_mut(&id(n));
-        let echo = record.map(|record| Echo { number: record.next_number(at(self.ms)), age_us: 0 });
-        let header = Header { flags: self.flags, echo, ..header(n, 0, &self.facts.view, self.ms + 1) };
+        let ack = record.map(|record| Ack { number: record.next_number(at(self.ms)), age_us: 0 });
+        let header = Header { flags: self.flags, ack, ..header(n, 0, &self.facts.view, self.ms + 1) };
         let contact = self.facts.contacts.hear(&header, at(self.ms));
         self.warning.handle_contact(&self.facts, &contact, &mut self.out);
     }
@@ -161,8 +161,8 @@ fn the_observers_own_delays_do_not_count() {
 #[test]
 fn the_last_request_gets_two_round_trips() {
     let mut m0 = Observer::new(view_of(2));
-    let echo = ack(m0.facts.contacts.send(1, at(0)));
-    m0.facts.contacts.hear(&Header { echo, ..header(1, 0, &m0.facts.view, 2) }, at(50));
+    let ack = ack(m0.facts.contacts.send(1, at(0)));
+    m0.facts.contacts.hear(&Header { ack, ..header(1, 0, &m0.facts.view, 2) }, at(50));
     assert!(m0.run(1_000, &[]).ends_with("340 ask m1, 440 m1 is quiet"));
 }
 

@@ -5,7 +5,7 @@ use crate::testing::*;
 /// Member `from` shows `view` and `accepted`, and acks what was sent to it at `sent`.
 fn hear_ack(contacts: &mut Contacts, from: u8, sent: u64, view: ViewId, accepted: Option<DigestTag>) {
     let number = contacts.send(from, at(sent));
-    let header = Header { view, accepted, echo: ack(number), ..header(from, 0, &view_of(1), number) };
+    let header = Header { view, accepted, ack: ack(number), ..header(from, 0, &view_of(1), number) };
     contacts.hear(&header, at(sent + 1));
 }
 

@@ -80,8 +80,8 @@ impl World {
 
     /// A heartbeat of a member arrives that shows what was sent to it at `sent`.
     fn answer(&mut self, now: u64, n: u8, sent: u64) {
-        let echo = ack(self.facts.contacts.send(n, at(sent)));
-        self.facts.contacts.hear(&Header { echo, ..header(n, 0, &self.facts.view, now + 1) }, at(now));
+        let ack = ack(self.facts.contacts.send(n, at(sent)));
+        self.facts.contacts.hear(&Header { ack, ..header(n, 0, &self.facts.view, now + 1) }, at(now));
     }
 
     fn install(&mut self, now: u64, joined: &[Member], left: &[u8]) -> Vec<Action> {

@@ -219,7 +219,7 @@ fn flaws_of_removal_votes_are_found() {
 fn faults_planted_in_the_machines_of_removal_votes_are_found() {
     use crate::planted::Planted;
     let faults: [&[Planted]; 3] =
-        [&[Planted::EchoNotWaitedFor], &[Planted::NoRemovalVotes], &[Planted::SuspectVotes]];
+        [&[Planted::AckNotWaitedFor], &[Planted::NoRemovalVotes], &[Planted::SuspectVotes]];
     for planted in faults {
         let mut model = one_view(0, 2, 1);
         model.setting.planted = planted;

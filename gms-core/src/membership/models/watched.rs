@@ -163,7 +163,7 @@ impl World {
         let mut header = peer.header(setting, who, setting.victim, number);
         let is_withheld = peer.removal_votes.withholds_ack(&victim) && setting.flaw != Flaw::AckAfterGrant;
         let is_deaf = setting.skips_deaf && peer.contacts.at(place).is_deaf(setting.views[0].timing());
-        header.echo = match setting.flaw {
+        header.ack = match setting.flaw {
             _ if is_withheld => None,
             Flaw::DeafStaysDeaf if is_deaf => peer.contacts.clone().take_ack(place, now),
             _ if is_deaf => None,
@@ -174,7 +174,7 @@ impl World {
             header.view = setting.views[0].id();
             header.accepted = None;
         }
-        let Some(ack) = header.echo else { return false };
+        let Some(ack) = header.ack else { return false };
         let sent = peer.heartbeat_sent_at(ack.number);
         peer.to_victim = Some(Flight { header, sent });
         self.acks += 1;

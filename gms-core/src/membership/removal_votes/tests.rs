@@ -26,8 +26,8 @@ impl Fixture {
 
     /// The suspect is heard at `now`; `acked` is when this member sent what it acks.
     fn hear(&mut self, now: u64, acked: Option<u64>, flags: Flags) -> Vec<FrameBody> {
-        let echo = acked.and_then(|sent| ack(self.facts.contacts.send(SUSPECT, at(sent))));
-        let header = Header { flags, echo, ..header(SUSPECT, ME, &self.facts.view, now) };
+        let ack = acked.and_then(|sent| ack(self.facts.contacts.send(SUSPECT, at(sent))));
+        let header = Header { flags, ack, ..header(SUSPECT, ME, &self.facts.view, now) };
         let contact = self.facts.contacts.hear(&header, at(now));
         self.votes.handle_contact(self.facts.at(now), &contact, &mut self.out);
         self.answers()

@@ -17,7 +17,7 @@
 
 use crate::member::{ClusterTag, ShortId};
 use crate::message::codec::DecodeError;
-use crate::message::{Echo, Flags, Header};
+use crate::message::{Ack, Flags, Header};
 use crate::view::{DigestTag, ViewId};
 use crate::wire::{WireVersion, WireVersions};
 
@@ -71,7 +71,7 @@ pub(super) fn write(out: &mut Vec<u8>, header: &Header, family: Family) {
         out.extend_from_slice(tag);
     }
     write_number(out, header.number);
-    if let Some(ack) = &header.echo {
+    if let Some(ack) = &header.ack {
         write_number(out, ack.number);
         write_number(out, u64::from(ack.age_us));
     }
@@ -96,10 +96,10 @@ pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Header, De
     let view = ViewId(reader.number()?);
     let accepted = if bits & HAS_ACCEPTED != 0 { Some(DigestTag(reader.array()?)) } else { None };
     let number = reader.number()?;
-    let echo = if bits & HAS_ACK != 0 {
+    let ack = if bits & HAS_ACK != 0 {
         let number = reader.number()?;
         let age_us = reader.number_of_32_bits()?;
-        Some(Echo { number, age_us })
+        Some(Ack { number, age_us })
     } else {
         None
     };
@@ -110,7 +110,7 @@ pub(super) fn read(reader: &mut Reader<'_>, family: Family) -> Result<Header, De
         paused: bits & PAUSED != 0,
         leaving: bits & LEAVING != 0,
     };
-    Ok(Header { wire, cluster, sender, recipient, view, accepted, flags, number, echo })
+    Ok(Header { wire, cluster, sender, recipient, view, accepted, flags, number, ack })
 }
 
 fn flag_bits(header: &Header, family: Family) -> u8 {
@@ -121,7 +121,7 @@ fn flag_bits(header: &Header, family: Family) -> u8 {
         | bit(paused, PAUSED)
         | bit(leaving, LEAVING)
         | bit(header.accepted.is_some(), HAS_ACCEPTED)
-        | bit(header.echo.is_some(), HAS_ACK)
+        | bit(header.ack.is_some(), HAS_ACK)
         | bit(family == Family::Frame, STREAM)
         | bit(family == Family::Note, NOTE)
 }

@@ -81,11 +81,11 @@ fn messages() -> String {
 #[test]
 fn a_heartbeat_has_at_most_77_bytes() {
     let number = u64::from(u32::MAX);
-    let echo = Some(Echo { number, age_us: u32::MAX });
-    let header = Header { view: ViewId(65_535), accepted: None, number, echo, ..header() };
+    let ack = Some(Ack { number, age_us: u32::MAX });
+    let header = Header { view: ViewId(65_535), accepted: None, number, ack, ..header() };
     assert_eq!(encoded_datagram(&heartbeat(header, Answers::Nothing)).len(), 46, "a periodic one");
-    let echo = Some(Echo { number: u64::MAX, age_us: u32::MAX });
-    let longest = Header { view: ViewId(u64::MAX), number: u64::MAX, echo, ..self::header() };
+    let ack = Some(Ack { number: u64::MAX, age_us: u32::MAX });
+    let longest = Header { view: ViewId(u64::MAX), number: u64::MAX, ack, ..self::header() };
     assert_eq!(encoded_datagram(&heartbeat(longest, Answers::Request(RequestId(u64::MAX)))).len(), 77);
 }
 
@@ -342,15 +342,15 @@ fn assert_one_message_or_none(bytes: &[u8]) {
 
 fn headers() -> impl Strategy<Value = Header> {
     let number = || prop_oneof![0..300_u64, any::<u64>(), 65_000..66_000_u64];
-    let echo = (number(), any::<u32>()).prop_map(|(number, age_us)| Echo { number, age_us });
+    let ack = (number(), any::<u32>()).prop_map(|(number, age_us)| Ack { number, age_us });
     (
         any::<([u8; 8], [u8; 8], [u8; 8], Option<[u8; 8]>)>(),
         any::<(bool, bool, bool, bool)>(),
         number(),
         number(),
-        prop::option::of(echo),
+        prop::option::of(ack),
     )
-        .prop_map(|((cluster, sender, recipient, accepted), flags, view, number, echo)| Header {
+        .prop_map(|((cluster, sender, recipient, accepted), flags, view, number, ack)| Header {
             wire: WireVersion::COMMON,
             cluster: ClusterTag(cluster),
             sender: ShortId(sender),
@@ -359,7 +359,7 @@ fn headers() -> impl Strategy<Value = Header> {
             accepted: accepted.map(DigestTag),
             flags: Flags { isolated: flags.0, sick: flags.1, paused: flags.2, leaving: flags.3 },
             number,
-            echo,
+            ack,
         })
 }
 
@@ -373,7 +373,7 @@ fn header() -> Header {
         accepted: Some(DigestTag([0xdd; 8])),
         flags: Flags { isolated: true, ..Flags::default() },
         number: 70_000,
-        echo: Some(Echo { number: 250, age_us: 1_000 }),
+        ack: Some(Ack { number: 250, age_us: 1_000 }),
     }
 }
 

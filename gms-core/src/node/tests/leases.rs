@@ -99,8 +99,8 @@ fn a_clock_that_stood_still_ends_the_lease() {
     node.step(at(2_260), ack_of(&view, 2_260, 1, sent));
     assert!(node.lease().is_some());
     run(&mut node, 2_260);
-    let echo = Some(Echo { number: sent, age_us: 60_000_000 });
-    node.step(at(2_290), with_header(ack_of(&view, 2_290, 2, sent), |header| header.echo = echo));
+    let ack = Some(Ack { number: sent, age_us: 60_000_000 });
+    node.step(at(2_290), with_header(ack_of(&view, 2_290, 2, sent), |header| header.ack = ack));
     assert_eq!(node.lease(), None);
     let said = run(&mut node, 2_290);
     let sent = newest_to_m0(&said);
@@ -119,7 +119,7 @@ fn newest_to_m0(outputs: &[(Timestamp, Output)]) -> u64 {
 
 /// A heartbeat with this number, read at `millis`, by which member 0 shows member 2 that it has got datagram `acked`.
 fn ack_of(view: &View, millis: u64, number: u64, acked: u64) -> Input {
-    let header = Header { echo: ack(acked), ..header(0, 2, view, number) };
+    let header = Header { ack: ack(acked), ..header(0, 2, view, number) };
     let datagram = Datagram { header, body: DatagramBody::Heartbeat { answers: Answers::Nothing } };
     Input::Datagram { from: addr(0), received_at: at(millis), datagram }
 }

@@ -56,7 +56,7 @@ fn no_stranger_gets_more_than_it_sent() {
         for (cluster, view) in clusters.into_iter().flat_map(|cluster| views.map(|view| (cluster, view))) {
             let mut datagram = datagram.clone();
             let header = &mut datagram.header;
-            (header.cluster, header.view, header.accepted, header.echo) = (cluster, view, None, None);
+            (header.cluster, header.view, header.accepted, header.ack) = (cluster, view, None, None);
             (header.sender, header.recipient) = (id(9).short(), id(1).short());
             if let DatagramBody::HeartbeatRequest { target, .. } = &mut datagram.body {
                 *target = id(1);

@@ -165,7 +165,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::message::{Answers, Echo, Header};
+    use crate::message::{Ack, Answers, Header};
     use crate::testing::{at, large_view, member};
 
     const HOUR_MS: u64 = 3_600_000;
@@ -229,7 +229,7 @@ mod tests {
         for (voter, round_trip) in [(0, 10), (1, 150), (2, 30)] {
             assert_eq!(Sample::take(&facts, at(150)).is_some(), voter == 2);
             let number = facts.contacts.at_mut(voter).next_number(at(0));
-            let header = Header { number: 1, echo: Some(Echo { number, age_us: 0 }), ..Header::default() };
+            let header = Header { number: 1, ack: Some(Ack { number, age_us: 0 }), ..Header::default() };
             facts.contacts.handle_datagram(voter, &header, Answers::Nothing, at(round_trip));
         }
         assert_eq!(Sample::take(&facts, at(150)).unwrap().delay, MS * 30);

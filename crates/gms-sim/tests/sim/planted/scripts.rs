@@ -5,7 +5,7 @@
 //!
 //! The member on host 0 is called m0, and so on. Faults are timed in milliseconds. A *view* is one
 //! numbered version of the member list. A member keeps its lease while a majority of the voters
-//! sends it *echoes* (acks).
+//! sends it acks.
 
 use gms_core::config::CrashDetection;
 
@@ -42,7 +42,7 @@ pub(crate) fn even_split(seed: u64) -> Scenario {
     scenario(seed, 4, 8, faults)
 }
 
-/// m4 is cut off from m0 and m3, and keeps its lease through the echoes of m1 and m2. Then those
+/// m4 is cut off from m0 and m3, and keeps its lease through the acks of m1 and m2. Then those
 /// two leave. m0 and m3 remain, and have not heard m4 for a long time.
 pub(crate) fn leavers_kept_it_connected(seed: u64) -> Scenario {
     let leave = Rng::with_seed(seed).u64(2_000..3_600);
@@ -101,7 +101,7 @@ pub(crate) fn cleared_before_it_died(seed: u64) -> Scenario {
 }
 
 /// Messages to m4 are delayed. Later, all messages from it are lost too.
-pub(crate) fn echoes_come_late(seed: u64) -> Scenario {
+pub(crate) fn acks_come_late(seed: u64) -> Scenario {
     let late = |from| at(0, Fault::Link { from, to: 4, link: delayed(millis(400)) });
     let mute = 3_000 + Rng::with_seed(seed).u64(0..300);
     let faults = (0..4).map(late).chain((0..4).map(|to| at(mute, Fault::Cut { from: 4, to }))).collect();

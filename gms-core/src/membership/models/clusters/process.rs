@@ -79,7 +79,7 @@ impl MemberState {
             view: self.view.id(),
             accepted: self.acceptor.accepted().map(|a| a.digest.tag()),
             number: self.contacts.at_mut(place).next_number(now),
-            echo: self.contacts.take_ack(place, now),
+            ack: self.contacts.take_ack(place, now),
             ..Header::default()
         }
     }

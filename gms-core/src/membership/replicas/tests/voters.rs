@@ -41,8 +41,8 @@ fn hear_all(facts: &mut Facts, ms: u64) {
     facts.at(ms);
     for n in 1..9 {
         let Some(record) = facts.contacts.get_mut(&id(n)) else { continue };
-        let echo = ack(record.next_number(at(ms)));
-        facts.contacts.hear(&Header { echo, ..header(n, 0, &facts.view, ms) }, at(ms));
+        let ack = ack(record.next_number(at(ms)));
+        facts.contacts.hear(&Header { ack, ..header(n, 0, &facts.view, ms) }, at(ms));
     }
 }
 
