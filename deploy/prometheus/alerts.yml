@@ -48,7 +48,7 @@ groups:
           description: Most voters lost their memory. Run `gms jobs run {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}` or `gms jobs ack {{ $labels.role | reReplaceAll `[^\pL\pM\pN_./:@-]` `\$0` }}`.
 
       - alert: GmsJobForgotItsRuns
-        # Without any memo, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
+        # Without any snapshot, the cluster can't know of a gap. Only Prometheus remembers that the job had a past.
         expr: >
           max by (cluster, role) (gms_job_known_since_timestamp_seconds)
           > max by (cluster, role) (max_over_time(gms_job_last_success_timestamp_seconds[1d]))

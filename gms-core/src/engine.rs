@@ -21,7 +21,7 @@
 //!
 //! - the *claims*, which are clients' registrations for [`roles`] and locks;
 //! - the rejoin backoff;
-//! - what is on disk: the list of seeds (voting members), and a snapshot ([`Memo`]) of the
+//! - what is on disk: the list of seeds (voting members), and a [`Snapshot`] of the
 //!   cluster's timing, fencing token and job schedules.
 //!
 //! After [`Output::Ended`], call [`Engine::plan_rejoin`]. Unless that ends the member, keep driving the
@@ -71,7 +71,7 @@ pub use crate::io::{
 pub use crate::membership::past::Past;
 pub use crate::membership::seed_plan::Target;
 pub use crate::node::Node;
-pub use crate::snapshot::Memo;
+pub use crate::snapshot::Snapshot;
 pub use crate::time::timer::WakeReason;
 pub use rejoin::FLAPS_WITHIN;
 #[cfg(feature = "runtime")]
@@ -103,12 +103,12 @@ pub struct Setup {
     pub wire_limit: Option<WireVersion>,
     /// Whether the member rejoins after the cluster removes it.
     pub rejoin: bool,
-    /// Whether the driver carries out [`Output::StoreSeeds`] and [`Output::StoreMemo`].
+    /// Whether the driver carries out [`Output::StoreSeeds`] and [`Output::StoreSnapshot`].
     pub stores_seeds: bool,
     /// The list that was on disk at the start.
     pub stored_seeds: Option<SeedList>,
     /// The snapshot that was on disk at the start.
-    pub stored_memo: Option<Memo>,
+    pub stored_snapshot: Option<Snapshot>,
     /// Whether it asks for durable schedules: a run then starts only after a majority of the seeds
     /// has the job's state on disk. That needs `stores_seeds`.
     pub durable_schedules: bool,
@@ -166,7 +166,7 @@ impl Setup {
             rejoin: true,
             stores_seeds: false,
             stored_seeds: None,
-            stored_memo: None,
+            stored_snapshot: None,
             durable_schedules: false,
             stored_token: Token::NONE,
             members_max: MEMBERS_MAX,
@@ -230,7 +230,7 @@ impl Setup {
         // It only shows that the list of `--join` has worked, and never confirms a short one.
         let is_too_short = self.founders() == Founders::None;
         self.stored_seeds.take_if(|list| is_too_short || !list.has_names_of(&self.config.seeds));
-        if let Some(snapshot) = &mut self.stored_memo {
+        if let Some(snapshot) = &mut self.stored_snapshot {
             // A flag from a trial must not outlive its removal. The grace period stays.
             snapshot.timing = self.config.timing.resolve().map_err(SetupError::Config)?;
             // No run has waited for this disk, so it can't vouch for durable schedules.
@@ -297,7 +297,7 @@ impl Engine {
             //= docs/protocol.md#rp-29
             if replica.members_only {
                 setup.config.cluster_name = members_only_name(&setup.config.cluster_name);
-                (setup.stores_seeds, setup.stored_seeds, setup.stored_memo) = (false, None, None);
+                (setup.stores_seeds, setup.stored_seeds, setup.stored_snapshot) = (false, None, None);
             }
             planted!(AddressesAreSeats => replica.seat = SeedName::personal(
                 setup.endpoint.addr.to_string().bytes().fold(0, |sum: u64, byte| sum.wrapping_mul(131) ^ u64::from(byte))
@@ -324,7 +324,7 @@ impl Engine {
         if setup.has_default_dir {
             setup.limit_default_dir()?;
         }
-        let mut snapshot = setup.stored_memo.clone();
+        let mut snapshot = setup.stored_snapshot.clone();
         // Not every view is written, so the last token may exceed the snapshot's by the headroom.
         let token = token.max(
             snapshot
@@ -350,7 +350,7 @@ impl Engine {
     fn with_past(
         now: Timestamp,
         mut setup: Setup,
-        (past, snapshot, replica): (Past, Option<Memo>, Option<Box<Replica>>),
+        (past, snapshot, replica): (Past, Option<Snapshot>, Option<Box<Replica>>),
         id: MemberId,
         seed: u64,
     ) -> Result<Self, SetupError> {
@@ -476,7 +476,9 @@ impl Engine {
                 self.setup.endpoint = *endpoint;
             }
             // No peer may rely on a default directory, and its failure is no fault.
-            Input::Update(Update::SeedsStored(_) | Update::MemoStored(_)) if self.setup.has_default_dir => {
+            Input::Update(Update::SeedsStored(_) | Update::SnapshotStored(_))
+                if self.setup.has_default_dir =>
+            {
                 return;
             }
             Input::Update(Update::SeedsStored(outcome)) => {
@@ -484,7 +486,7 @@ impl Engine {
                 self.store.is_writing &= outcome.is_err();
                 self.store.outcome = Some(outcome.clone());
             }
-            Input::Update(Update::MemoStored(outcome)) => {
+            Input::Update(Update::SnapshotStored(outcome)) => {
                 outcome.iter().for_each(|token| self.snapshot_store.handle_stored(*token));
                 self.store.snapshot_error = outcome.clone().err();
                 // `store_snapshot` notifies the node at the next timeout, if the write was this
@@ -545,14 +547,16 @@ impl Engine {
     fn store_snapshot(&mut self, now: Timestamp) {
         self.write_snapshot();
         if let Some(synced) = self.snapshot_store.synced.take() {
-            self.node.step(now, Input::Update(Update::MemoStored(Ok(synced))));
+            self.node.step(now, Input::Update(Update::SnapshotStored(Ok(synced))));
         }
     }
 
     fn write_snapshot(&mut self) {
         if self.setup.has_disk() {
             self.outputs.extend(
-                self.snapshot_store.poll(&self.node).map(|snapshot| Output::StoreMemo(Box::new(snapshot))),
+                self.snapshot_store
+                    .poll(&self.node)
+                    .map(|snapshot| Output::StoreSnapshot(Box::new(snapshot))),
             );
         }
     }

@@ -9,7 +9,7 @@
 //! - The *seeds* are the voting members, and a *role* is a job or lock with one owner at a time.
 //! - The members that ask for a role are its *candidates*. *Shards* are a group of numbered roles.
 //! - A process has a new id (*incarnation*) after each join.
-//! - A *snapshot* ([`Memo`]) has the timing, fencing token and job schedules, for use after a restart.
+//! - A [`Snapshot`] has the timing, fencing token and job schedules, for use after a restart.
 //! - `Token` is a fencing token. `FrameToken` and `CommandToken` only match results to requests.
 
 pub(crate) mod outbox;
@@ -27,7 +27,7 @@ use crate::model::roles::claim::{ClaimId, ClaimState};
 use crate::model::roles::refusals::{ClaimError, MoveRefusal};
 use crate::model::token::Token;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::time::Timestamp;
 use crate::wire::{WireVersion, WireVersions};
 
@@ -141,8 +141,8 @@ pub enum Update {
     StaggerHeartbeats(bool),
     /// The result of [`Output::StoreSeeds`]: the list that is synced to disk, or why it is not.
     SeedsStored(Result<SeedList, String>),
-    /// The result of [`Output::StoreMemo`]: the token of the synced snapshot, or the error.
-    MemoStored(Result<Token, String>),
+    /// The result of [`Output::StoreSnapshot`]: the token of the synced snapshot, or the error.
+    SnapshotStored(Result<Token, String>),
     /// The earlier addresses of seeds whose names don't resolve now. A joining process looks for a
     /// working cluster there, but bootstraps none.
     LastSeedAddresses(Vec<(SeedName, SocketAddr)>),
@@ -261,9 +261,9 @@ pub enum Output {
     },
     /// Write this list to disk and sync it; report [`Update::SeedsStored`].
     StoreSeeds(SeedList),
-    /// Write and sync this snapshot, for [`Setup::stored_memo`](crate::engine::Setup::stored_memo);
-    /// report [`Update::MemoStored`]. A newer snapshot replaces one that is still queued.
-    StoreMemo(Box<Memo>),
+    /// Write and sync this snapshot, for [`Setup::stored_snapshot`](crate::engine::Setup::stored_snapshot);
+    /// report [`Update::SnapshotStored`]. A newer snapshot replaces one that is still queued.
+    StoreSnapshot(Box<Snapshot>),
     /// Send a client the state of its claim (its registration for a role), or why the claim has
     /// ended.
     Claim(ClaimId, Result<ClaimState, ClaimError>),

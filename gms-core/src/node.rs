@@ -8,7 +8,7 @@
 //! node, and passes on the old one's [`Node::past`].
 //!
 //! A member may act while it has a *lease*, which acks from a majority of the voters renew. It can
-//! then own *roles* (jobs and locks), and one term of ownership is a *turn*. A snapshot (`Memo`)
+//! then own *roles* (jobs and locks), and one term of ownership is a *turn*. A snapshot
 //! carries the job schedules and the fencing token from one cluster to the next.
 
 mod channels;
@@ -42,7 +42,7 @@ use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
-use crate::snapshot::{InheritedSnapshot, Memo};
+use crate::snapshot::{InheritedSnapshot, Snapshot};
 use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
@@ -66,7 +66,7 @@ pub struct Node {
     /// See [`Update::Followed`].
     pub(crate) is_followed: bool,
     /// The snapshot of the last cluster, kept here outside a view. The engine sets it too.
-    pub(crate) last_snapshot: Option<Memo>,
+    pub(crate) last_snapshot: Option<Snapshot>,
     /// Set if the cluster chooses its own voters. The engine passes it from node to node.
     pub(crate) replica: Option<Box<replica::Replica>>,
     /// What followers see. The engine updates it, and passes it on too.
@@ -270,7 +270,7 @@ impl Node {
     }
 
     /// The snapshot of the installed view.
-    pub(crate) fn current_snapshot(&self) -> Option<Memo> {
+    pub(crate) fn current_snapshot(&self) -> Option<Snapshot> {
         let Phase::InView(member) = &self.phase else { return None };
         member.build_snapshot(false)
     }
@@ -378,7 +378,7 @@ impl Node {
                     joining.joiner.seeds.set_last_addresses(&last);
                 }
             }
-            Update::MemoStored(outcome) => {
+            Update::SnapshotStored(outcome) => {
                 if let (Ok(token), Phase::InView(member)) = (outcome, &mut self.phase) {
                     member.handle_snapshot_stored(token);
                 }

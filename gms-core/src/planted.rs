@@ -7,8 +7,8 @@
 //!
 //! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.
 //! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, the
-//! *rest* is a cluster's startup grace period. A *turn* is one term of owning a role, a *slot* is a
-//! scheduled run, and a *memo* is a snapshot.
+//! *rest* is a cluster's startup grace period. A *turn* is one term of owning a role, and a *slot*
+//! is a scheduled run.
 //!
 //! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
 //! another program that holds a role through a member, under a lease from that member. The *seeds*
@@ -240,7 +240,7 @@ faults! {
     /// sc-14: no run counts as missed while an earlier one is still running.
     AlarmsWaitForRun,
     /// sc-8: one intact snapshot lets schedules go on.
-    OneMemoIsEnough,
+    OneSnapshotIsEnough,
     /// sc-9: a seed without a state directory never counts as synced, and status does not notice.
     WitnessBlocksRuns,
     /// ro-17: status does not count the hosts of a job.
@@ -270,7 +270,7 @@ faults! {
     /// rp-17: with trusted DNS, an operator's order founds a new cluster, though most voters are back.
     IntactMajorityStartsOver,
     /// rp-12: a replica's snapshot is intact only under the list with which it was made.
-    MemosOfOneListOnly,
+    SnapshotsOfOneListOnly,
     /// rp-6: the list changes again before most voters have stored it.
     ChangesBeforeSync,
     /// st-12: one view both adds a spare's seat and removes that of a draining voter.

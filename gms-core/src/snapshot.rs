@@ -35,9 +35,9 @@ pub(crate) use crate::view::inherited::Summary;
 /// busy locks can produce views faster than a disk can store them.
 pub(crate) const TOKEN_HEADROOM: u64 = 100_000;
 
-/// A snapshot of what a member knows about its last cluster.
+/// What a member knows about its last cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Memo {
+pub struct Snapshot {
     /// The fencing token of the last view that the member installed.
     pub(crate) token: Token,
     pub(crate) timing: Timing,
@@ -80,8 +80,8 @@ pub(crate) struct Schedules {
     outlasts_list: bool,
 }
 
-impl Memo {
-    /// The token of its view, for [`Update::MemoStored`](crate::engine::Update::MemoStored).
+impl Snapshot {
+    /// The token of its view, for [`Update::SnapshotStored`](crate::engine::Update::SnapshotStored).
     pub const fn token(&self) -> Token {
         self.token
     }
@@ -151,7 +151,7 @@ impl Memo {
 
     /// Whether this snapshot differs enough from `stored` to be written to disk.
     pub(crate) fn outdates(&self, stored: &Self) -> bool {
-        fn content(snapshot: &Memo) -> impl PartialEq {
+        fn content(snapshot: &Snapshot) -> impl PartialEq {
             let schedules = snapshot.schedules.as_ref();
             let schedules = schedules
                 .map(|it| (it.seeds, &it.seat, it.outlasts_list, it.is_durable, it.was_durable, &it.rows));
@@ -246,7 +246,7 @@ impl Schedules {
         let has_same_seat = self.seat.is_some()
             && self.seeds == seeds_of(view)
             && (self.seeds.is_none() || self.seat == voter.seat);
-        planted!(MemosOfOneListOnly => return has_same_seat);
+        planted!(SnapshotsOfOneListOnly => return has_same_seat);
         if !self.outlasts_list || !voter.seat.as_ref().is_some_and(SeedName::is_personal) {
             return has_same_seat;
         }
@@ -265,7 +265,7 @@ fn seeds_of(view: &View) -> Option<SeedsTag> {
 /// The snapshot with which an incarnation started, and how much of it still applies.
 #[derive(Debug, Default)]
 pub(crate) struct InheritedSnapshot {
-    pub(crate) snapshot: Option<Memo>,
+    pub(crate) snapshot: Option<Snapshot>,
     /// Whether the member has had a lease, which shows that those of earlier clusters are over.
     pub(crate) has_acted: bool,
     /// Whether this cluster's schedules have taken the place of the inherited ones.
@@ -275,7 +275,7 @@ pub(crate) struct InheritedSnapshot {
 }
 
 impl InheritedSnapshot {
-    pub(crate) fn new(snapshot: Option<Memo>) -> Self {
+    pub(crate) fn new(snapshot: Option<Snapshot>) -> Self {
         Self { snapshot, ..Self::default() }
     }
 
@@ -300,7 +300,7 @@ impl InheritedSnapshot {
         view: &View,
         vote: Option<(&View, Ballot)>,
         has_joined: bool,
-    ) -> Option<Memo> {
+    ) -> Option<Snapshot> {
         planted!(VotesAreNotKept => if vote.is_some() { return self.next(me, view, None, has_joined) });
         let newest = vote.map_or(view, |(next, _)| next);
         let is_own = self.is_outdated || newest.has_own_schedules();
@@ -321,7 +321,7 @@ impl InheritedSnapshot {
         //= docs/protocol.md#rp-25
         let lease = (self.has_acted && view.seeds().has_personal_seat())
             .then(|| LastLease { cluster: view.cluster(), token: view.token() });
-        let mut snapshot = Memo {
+        let mut snapshot = Snapshot {
             token: view.token(),
             timing: view.timing().clone(),
             rest: view.timing().removal_silence().max(older_grace),
@@ -373,9 +373,9 @@ mod tests {
         let (view, voter) = (view_of(3), Member { seat: Some(SeedName::personal(1)), ..member(0) });
         let mut snapshot = InheritedSnapshot::default().next(&voter, &view, None, true).unwrap();
         snapshot.schedules = Some(Schedules { outlasts_list: true, ..Schedules::default() });
-        let (as_read_by_older, _): (Memo, Vec<Vec<u8>>) = read_large_value(&snapshot.encode()).unwrap();
+        let (as_read_by_older, _): (Snapshot, Vec<Vec<u8>>) = read_large_value(&snapshot.encode()).unwrap();
         let is_intact =
-            |it: Memo| Memo::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&voter, &view));
+            |it: Snapshot| Snapshot::decode(&it.encode())?.schedules.map(|it| it.speaks_for(&voter, &view));
         assert_eq!([snapshot, as_read_by_older].map(is_intact), [Some(true), Some(false)]);
     }
 

@@ -1,13 +1,13 @@
-//! Simulates how each host writes its snapshot of the cluster, the *memo*, to disk.
+//! Simulates how each host writes its snapshot of the cluster to disk.
 //!
 //! If most voters restart, they restore the state of scheduled jobs from these snapshots. Writes
-//! take time, so a crash can lose the newest one. A disk writes one memo at a time, and keeps only
-//! the newest of those that wait.
+//! take time, so a crash can lose the newest one. A disk writes one snapshot at a time, and keeps
+//! only the newest of those that wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gms_core::engine::Memo;
+use gms_core::engine::Snapshot;
 use gms_core::{Timestamp, Token};
 
 use crate::lineages::Lineage;
@@ -15,10 +15,10 @@ use crate::network::Host;
 
 #[derive(Debug, Default)]
 struct Disk {
-    stored: Option<Memo>,
-    /// The memo that is being written, and the newest of those that wait for it.
-    writing: Option<Memo>,
-    waiting: Option<Memo>,
+    stored: Option<Snapshot>,
+    /// The snapshot that is being written, and the newest of those that wait for it.
+    writing: Option<Snapshot>,
+    waiting: Option<Snapshot>,
     /// Whether the last write failed.
     fails: bool,
     emptied_at: Option<Timestamp>,
@@ -41,12 +41,12 @@ pub(crate) struct Disks {
 }
 
 impl Disks {
-    pub(crate) fn stored(&self, host: Host) -> Option<&Memo> {
+    pub(crate) fn stored(&self, host: Host) -> Option<&Snapshot> {
         self.by_host.get(&host)?.stored.as_ref()
     }
 
     pub(crate) fn has_schedules(&self, host: Host) -> bool {
-        self.stored(host).is_some_and(Memo::has_durable_schedules)
+        self.stored(host).is_some_and(Snapshot::has_durable_schedules)
     }
 
     pub(crate) fn had_schedules(&self, host: Host) -> bool {
@@ -58,17 +58,17 @@ impl Disks {
         self.by_host.get(&host).is_some_and(|disk| disk.fails)
     }
 
-    /// Queues a memo. Returns whether the disk was idle, so that the write begins now.
-    pub(crate) fn begin(&mut self, host: Host, memo: Memo) -> bool {
+    /// Queues a snapshot. Returns whether the disk was idle, so that the write begins now.
+    pub(crate) fn begin(&mut self, host: Host, snapshot: Snapshot) -> bool {
         let disk = self.by_host.entry(host).or_default();
         let is_idle = disk.writing.is_none();
-        *(if is_idle { &mut disk.writing } else { &mut disk.waiting }) = Some(memo);
+        *(if is_idle { &mut disk.writing } else { &mut disk.waiting }) = Some(snapshot);
         is_idle
     }
 
-    /// Ends a write, and begins the next. Returns the memo that is synced, unless the write has
+    /// Ends a write, and begins the next. Returns the snapshot that is synced, unless the write has
     /// failed.
-    pub(crate) fn finish(&mut self, host: Host, is_full: bool) -> Option<&Memo> {
+    pub(crate) fn finish(&mut self, host: Host, is_full: bool) -> Option<&Snapshot> {
         let disk = self.by_host.entry(host).or_default();
         // The first write reserves space for all later ones, so only it can find the disk full.
         disk.fails = is_full && disk.stored.is_none() || self.broken.contains(&host);
@@ -85,7 +85,7 @@ impl Disks {
         self.by_host.get(&host).is_some_and(|disk| disk.writing.is_some())
     }
 
-    /// Discards the unsynced memos of a process that has died.
+    /// Discards the unsynced snapshots of a process that has died.
     pub(crate) fn drop_writes(&mut self, host: Host) {
         self.by_host.entry(host).and_modify(|disk| (disk.writing, disk.waiting) = (None, None));
     }

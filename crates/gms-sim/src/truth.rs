@@ -283,8 +283,8 @@ impl Truth {
         let informed = || before.members().iter().filter(|m| m.joined_in < before.id());
         let knew = || informed().filter_map(|m| process(&m.member.id));
         let remembers = |voter: &Process| {
-            let stored = voter.engine.setup().stored_memo.as_ref();
-            stored.is_some_and(|memo| memo.rest() >= before.timing().removal_silence())
+            let stored = voter.engine.setup().stored_snapshot.as_ref();
+            stored.is_some_and(|snapshot| snapshot.rest() >= before.timing().removal_silence())
                 || knew().any(|it| (it.host, it.born_at) == (voter.host, voter.born_at))
         };
         let founder = process(&view.coordinator().id).map(|it| it.engine.setup());

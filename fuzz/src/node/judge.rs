@@ -158,7 +158,7 @@ impl Judge {
             | Output::SendFrameInDatagram { .. }
             | Output::Told { .. } => {}
             Output::Ended(_) => self.has_stopped = true,
-            Output::StoreSeeds(_) | Output::StoreMemo(_) | Output::Claim(..) => {}
+            Output::StoreSeeds(_) | Output::StoreSnapshot(_) | Output::Claim(..) => {}
             other => panic!("nothing explains {other:?}"),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use gms_core::Timestamp;
 use gms_core::config::Config;
-use gms_core::engine::{Engine, Input, Memo, Output, Setup, Target, Update};
+use gms_core::engine::{Engine, Input, Output, Setup, Snapshot, Target, Update};
 use gms_core::event::Event;
 use gms_core::evidence::ProbeOutcome;
 use gms_core::member::{Endpoint, MemberId};
@@ -61,7 +61,7 @@ struct Disk {
     state: u8,
     seat: Option<SeedName>,
     list: Option<SeedList>,
-    snapshot: Option<Memo>,
+    snapshot: Option<Snapshot>,
 }
 
 struct Process {
@@ -70,7 +70,7 @@ struct Process {
     /// When the running lookup ends, and what it has found.
     lookup: Option<(Timestamp, SeedName, Vec<SocketAddr>)>,
     list_to_write: Option<SeedList>,
-    snapshot_to_write: Option<Box<Memo>>,
+    snapshot_to_write: Option<Box<Snapshot>>,
     has_ended: bool,
 }
 
@@ -107,7 +107,7 @@ impl Site {
         if options & HAS_DISK != 0 {
             seat = disk.seat.get_or_insert(seat).clone();
             (setup.stores_seeds, setup.durable_schedules) = (true, options & 16 != 0);
-            (setup.stored_seeds, setup.stored_memo) = (disk.list.clone(), disk.snapshot.clone());
+            (setup.stored_seeds, setup.stored_snapshot) = (disk.list.clone(), disk.snapshot.clone());
         }
         setup.tags = vec![("zone".into(), (options >> 6).to_string())];
         setup.replica = Some(ReplicaSetup {
@@ -178,14 +178,14 @@ impl Site {
         let mut report = |update| self.mail.push_back((host, Input::Update(update)));
         if disk.state == FAILS {
             process.list_to_write.iter().for_each(|_| report(Update::SeedsStored(Err("full".into()))));
-            process.snapshot_to_write.iter().for_each(|_| report(Update::MemoStored(Err("full".into()))));
+            process.snapshot_to_write.iter().for_each(|_| report(Update::SnapshotStored(Err("full".into()))));
         } else if disk.state == WORKS {
             if let Some(list) = process.list_to_write.take() {
                 process.judge.synced.push(list.clone());
                 report(Update::SeedsStored(Ok(disk.list.insert(list).clone())));
             }
             if let Some(snapshot) = process.snapshot_to_write.take() {
-                report(Update::MemoStored(Ok(disk.snapshot.insert(*snapshot).token())));
+                report(Update::SnapshotStored(Ok(disk.snapshot.insert(*snapshot).token())));
             }
         }
     }
@@ -246,7 +246,7 @@ impl Site {
                 self.mail.push_back((host, Input::ProbeDone { probe, outcome }));
             }
             Output::StoreSeeds(list) => process.list_to_write = Some(list),
-            Output::StoreMemo(snapshot) => process.snapshot_to_write = Some(snapshot),
+            Output::StoreSnapshot(snapshot) => process.snapshot_to_write = Some(snapshot),
             Output::Event(Event::ViewInstalled(change)) => {
                 process.judge.installs(&change.view, &mut self.reached)
             }

@@ -5,7 +5,7 @@
 
 use crate::member::MemberId;
 use crate::seeds::{SeedList, SeedName};
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::time::Timestamp;
 
 use super::{Engine, SetupError};
@@ -14,7 +14,7 @@ use super::{Engine, SetupError};
 #[derive(Debug)]
 pub(crate) struct Stored {
     pub(crate) seeds: Option<SeedList>,
-    pub(crate) snapshot: Option<Memo>,
+    pub(crate) snapshot: Option<Snapshot>,
     /// Only a replica has one.
     pub(crate) seat: Option<SeedName>,
 }
@@ -37,7 +37,7 @@ impl Engine {
         assert!(self.node.is_stopped(), "a process has one node at a time");
         let mut setup = self.setup.clone();
         setup.stored_seeds = stored.seeds;
-        setup.stored_memo = stored.snapshot;
+        setup.stored_snapshot = stored.snapshot;
         if let Some((replica, seat)) = setup.replica.as_mut().zip(stored.seat) {
             replica.seat = seat;
         }

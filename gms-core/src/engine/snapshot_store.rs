@@ -1,6 +1,6 @@
 //! Decides when to write the member's snapshot to disk, and which finished writes to report.
 //!
-//! The snapshot ([`Memo`]) carries timing, the fencing token and job schedules across a restart of
+//! The [`Snapshot`] carries timing, the fencing token and job schedules across a restart of
 //! the whole cluster. Every lock operation creates a view, so a write for each view would be too
 //! slow. Views that change nothing of importance are skipped.
 //!
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::model::roles::job::Entry;
 use crate::model::token::Token;
 use crate::node::Node;
-use crate::snapshot::{Memo, Schedules, TOKEN_HEADROOM};
+use crate::snapshot::{Schedules, Snapshot, TOKEN_HEADROOM};
 use crate::view::View;
 
 /// Tracks the snapshot writes since the member last joined.
@@ -24,7 +24,7 @@ pub(super) struct SnapshotStore {
     /// whether the member has had a lease, and whether its snapshot has this cluster's schedules.
     seen: Option<(Arc<View>, (bool, bool))>,
     /// The snapshot last requested for a view.
-    wanted: Option<Memo>,
+    wanted: Option<Snapshot>,
     /// The token since which every requested write has held this cluster's schedules.
     schedules_since: Option<Token>,
     /// The newest such write that has finished. The engine takes it and notifies the node.
@@ -38,7 +38,7 @@ pub(super) struct SnapshotStore {
 impl SnapshotStore {
     /// Returns the snapshot to write, if the disk needs a new one.
     //= docs/protocol.md#sc-17
-    pub(super) fn poll(&mut self, node: &Node) -> Option<Memo> {
+    pub(super) fn poll(&mut self, node: &Node) -> Option<Snapshot> {
         let view = node.view().map(|view| &**view);
         // Store uncommitted job results only if the cluster can't commit them now. Otherwise the
         // next view has them, and an extra write would only delay that view's write.
@@ -51,12 +51,12 @@ impl SnapshotStore {
             None => node.current_snapshot().or_else(|| node.last_snapshot.clone())?.for_disk(node.me()),
         };
         self.results.clone_from(&results);
-        Some(Memo { results, ..snapshot })
+        Some(Snapshot { results, ..snapshot })
     }
 
     /// Returns a snapshot if the view has changed in a way that must reach the disk.
     //= docs/protocol.md#st-17
-    fn poll_view(&mut self, node: &Node) -> Option<Memo> {
+    fn poll_view(&mut self, node: &Node) -> Option<Snapshot> {
         let (view, stage) = (node.view()?, node.snapshot_stage());
         let (old, old_stage) = self.seen.replace((Arc::clone(view), stage)).unzip();
         // Most views only change locks, and must not cost a copy of all schedules. So skip a view
@@ -80,7 +80,7 @@ impl SnapshotStore {
         // later change to them.
         let is_awaited = has_schedules
             && (self.schedules_since.is_none()
-                || view.token_to_sync() > self.wanted.as_ref().map(Memo::token));
+                || view.token_to_sync() > self.wanted.as_ref().map(Snapshot::token));
         if !is_awaited && self.wanted.as_ref().is_some_and(|wanted| !snapshot.outdates(wanted)) {
             return None;
         }

@@ -111,9 +111,9 @@ fn a_member_alone_founds_anew_at_its_new_address() {
     assert!(next.record().drains && next.record().id == id(1));
 }
 
-fn snapshot_with_grace(rest: Duration) -> Memo {
+fn snapshot_with_grace(rest: Duration) -> Snapshot {
     let (timing, wire) = (Timing::default(), WireVersion::COMMON);
-    Memo { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new(), last_lease: None }
+    Snapshot { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new(), last_lease: None }
 }
 
 //= docs/protocol.md#st-7
@@ -121,12 +121,12 @@ fn snapshot_with_grace(rest: Duration) -> Memo {
 fn a_stored_grace_period_stays_on_disk_until_it_is_over() {
     let long = Duration::from_secs(20);
     let mut engine =
-        engine(|setup| (setup.stores_seeds, setup.stored_memo) = (true, Some(snapshot_with_grace(long))));
+        engine(|setup| (setup.stores_seeds, setup.stored_snapshot) = (true, Some(snapshot_with_grace(long))));
     let (mut now, mut written) = (NOW, Vec::new());
     while written.len() < 2 {
         engine.handle(now, Input::Timeout);
         while let Some(output) = engine.poll_output(now) {
-            if let Output::StoreMemo(snapshot) = output {
+            if let Output::StoreSnapshot(snapshot) = output {
                 written.push((snapshot.rest(), now.since(NOW) >= long));
             }
         }
@@ -142,7 +142,7 @@ fn a_stored_grace_period_stays_on_disk_until_it_is_over() {
 fn a_stored_grace_period_does_not_make_a_starting_member_look_cut_off() {
     let mut engine = engine(|setup| {
         (setup.config.seeds, setup.endpoint) = (seeds_of(3), Endpoint::single(addr(7)));
-        setup.stored_memo = Some(snapshot_with_grace(Duration::from_secs(20)));
+        setup.stored_snapshot = Some(snapshot_with_grace(Duration::from_secs(20)));
     });
     outputs_of(&mut engine, Input::Timeout);
     let lock = crate::model::roles::claim::ClaimRequest::lock("l").without_waiting();

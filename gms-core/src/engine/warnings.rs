@@ -101,7 +101,7 @@ impl Engine {
             .view()
             .filter(|view| view.has_leases() && view.is_voter(&self.record.id) && !self.setup.stores_seeds);
         let adopted = voted_in.map(|view| view.timing().member_timeout).filter(|adopted| *adopted > own);
-        let snapshot = self.store.snapshot_error.clone().map(Warning::MemoNotStored);
+        let snapshot = self.store.snapshot_error.clone().map(Warning::SnapshotNotStored);
         [seeds, snapshot, adopted.map(Warning::TimingNotStored)].into_iter().flatten().collect()
     }
 }

@@ -1,4 +1,4 @@
-//! A snapshot of what a member knows about itself and its cluster, for `gms status` and metrics.
+//! What a member knows about itself and its cluster, for `gms status` and metrics.
 //!
 //! The *seeds* are the voting members.
 

@@ -79,7 +79,8 @@ pub enum Warning {
     UnusedSeeds(Vec<SeedName>),
     /// The snapshot of timing, tokens and schedules can't be written to the state directory, for
     /// this reason.
-    MemoNotStored(String),
+    #[strum(serialize = "memo_not_stored")]
+    SnapshotNotStored(String),
     /// This seed adopted the given member timeout from the cluster, and would restart with a
     /// shorter one.
     TimingNotStored(Duration),
@@ -221,7 +222,7 @@ impl Warning {
             }
             Self::ClusterFull => "stop members that you don't need, or start a second cluster",
             Self::SeedsNotStored(_) => "repair --state-dir; until then the voters can't be changed",
-            Self::MemoNotStored(_) => {
+            Self::SnapshotNotStored(_) => {
                 "repair --state-dir; until then this member may forget its cluster when it restarts"
             }
             Self::TimingNotStored(_) => "give this voter --state-dir, or the cluster's --member-timeout",
@@ -286,7 +287,7 @@ impl fmt::Display for Warning {
             Self::RenewalRefused { member, why } => write!(f, "new connections to {member} fail: {why}"),
             Self::AuthorityExpiring { subject, left } => write_ca_expiry(f, subject, *left),
             Self::SeedsNotStored(why) => write!(f, "the voter list can't be stored ({why})"),
-            Self::MemoNotStored(why) => {
+            Self::SnapshotNotStored(why) => {
                 write!(f, "the cluster's timing, tokens and schedules can't be stored ({why})")
             }
             Self::TimingNotStored(timeout) => write!(

@@ -21,11 +21,13 @@ pub struct Note {
 #[derive(Clone, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[non_exhaustive]
 pub enum NoteBody {
-    /// One voter's request for another's snapshot. The response is `Memo`.
-    AskMemo,
+    /// One voter's request for another's snapshot. The response is `Snapshot`.
+    #[strum(serialize = "AskMemo")]
+    AskSnapshot,
     /// What a voter remembers of the cluster before a restart: an encoded snapshot of its timing,
     /// fencing token and job schedules.
-    Memo(Vec<u8>),
+    #[strum(serialize = "Memo")]
+    Snapshot(Vec<u8>),
     /// A request from the sender's application. The response is `Answer`.
     Ask {
         /// The request's id, which the response repeats.

@@ -39,7 +39,7 @@ use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
 use crate::seeds::personal::{Mode, Origin};
 use crate::seeds::{AnyOf, SeedList, SeedName};
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::snapshot::durable::Storage;
 use crate::time::Timestamp;
 use crate::view::ViewId;
@@ -491,7 +491,7 @@ impl Node {
         let (Some(replica), Phase::Joining(joining)) = (&mut self.replica, &mut self.phase) else { return };
         let Some(list) = replica.pending.take() else { return };
         if list.origin() == Origin::Call {
-            self.last_snapshot.iter_mut().for_each(Memo::forget_list);
+            self.last_snapshot.iter_mut().for_each(Snapshot::forget_list);
         }
         joining.adopt(now, &list);
         joining.joiner.past.token = joining.joiner.past.token.max(list.stamp());

@@ -1,7 +1,7 @@
 //! Restores the scheduled jobs of the previous cluster after a new bootstrap.
 //!
 //! A cluster that loses its majority is replaced by a new one, which must not repeat a finished
-//! run. So each member keeps a snapshot (`Memo`) with the state (`RoleMark`) of each scheduled job.
+//! run. So each member keeps a snapshot with the state (`RoleMark`) of each scheduled job.
 //! Every voter fetches the snapshots, because any voter may have to propose the view that restores
 //! the jobs. The cluster has a fixed number of votes, or *seats*.
 //!
@@ -24,7 +24,7 @@ use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::seeds::quorum;
-use crate::snapshot::{Memo, Schedules, Summary};
+use crate::snapshot::{Schedules, Snapshot, Summary};
 use crate::time::Timestamp;
 use crate::view::View;
 use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
@@ -78,7 +78,7 @@ impl Restorer {
     }
 
     /// Requests the missing snapshots. `own` is this member's.
-    pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Memo>, out: &mut Outbox) {
+    pub(crate) fn fetch(&mut self, facts: &Facts, own: Option<&Snapshot>, out: &mut Outbox) {
         if self.is_restoring() && facts.view.is_voter(&facts.me.id) {
             if facts.now >= facts.startup_grace_ends && self.after_grace_ms.is_none() {
                 self.after_grace_ms = facts.schedules_start_ms();
@@ -89,14 +89,14 @@ impl Restorer {
                 if is_repeated {
                     out.repeat_to(member.id);
                 }
-                out.note(member.id, NoteBody::AskMemo);
+                out.note(member.id, NoteBody::AskSnapshot);
             }
         }
     }
 
     pub(crate) fn handle_snapshot(&mut self, facts: &Facts, from: MemberId, bytes: &[u8]) {
         if self.is_restoring() && self.missing(&facts.view).any(|member| member.id == from) {
-            self.snapshots.insert(from, Memo::decode(bytes).and_then(|snapshot| snapshot.schedules));
+            self.snapshots.insert(from, Snapshot::decode(bytes).and_then(|snapshot| snapshot.schedules));
         }
     }
 
@@ -125,7 +125,7 @@ impl Restorer {
             snapshot.is_some_and(|snapshot| snapshot.is_intact(voter, view, is_durable))
         };
         let intact = view.voters().filter(is_intact).count();
-        planted!(OneMemoIsEnough => if intact > 0 { return Some(true) });
+        planted!(OneSnapshotIsEnough => if intact > 0 { return Some(true) });
         let (waited, is_urgent) = (facts.now.since(self.since?), holds_up_handover(view));
         if quorum::is_majority(intact, view.seats()) {
             // Every run is known. Wait only if a late member may bring the result of one.

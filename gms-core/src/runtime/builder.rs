@@ -595,7 +595,7 @@ impl Builder {
         };
         setup.has_default_dir = self.state_dir.is_none();
         setup.stored_seeds.clone_from(&dir.stored);
-        setup.stored_memo.clone_from(&dir.snapshot);
+        setup.stored_snapshot.clone_from(&dir.snapshot);
         Some(dir)
     }
 

@@ -681,7 +681,7 @@ impl Driver {
             Output::StoreSeeds(list) => {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Seeds(list))))
             }
-            Output::StoreMemo(snapshot) => {
+            Output::StoreSnapshot(snapshot) => {
                 drop(self.state_writer.as_ref().map(|to| to.send(Write::Snapshot(snapshot))))
             }
             Output::Claim(id, state) => self.notify_listener(now, id, state),

@@ -2,7 +2,7 @@
 //!
 //! - The list of seeds (voting members), so that an outdated configuration can't bring back an old
 //!   quorum.
-//! - A snapshot ([`Memo`]) of timing, fencing token and job schedules, for the next cluster to
+//! - A [`Snapshot`] of timing, fencing token and job schedules, for the next cluster to
 //!   inherit.
 //! - The last addresses of the seeds' names, for a restart while DNS is silent.
 //! - The personal seat (vote) of a replica.
@@ -37,7 +37,7 @@ use crate::clock;
 use crate::io::Update;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::{SeedList, SeedName};
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 
 pub(super) use addresses::LastAddresses;
 pub(super) use replacement::Opener;
@@ -62,7 +62,7 @@ const LOCK_RETRY: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(super) enum Write {
     Seeds(SeedList),
-    Snapshot(Box<Memo>),
+    Snapshot(Box<Snapshot>),
     Addresses(LastAddresses),
     /// The member has started again from a new directory. The writer drops all that comes before this.
     Resume,
@@ -77,7 +77,7 @@ pub(super) struct StateDir {
     cluster: String,
     /// This and the next three are what the directory holds.
     pub(super) stored: Option<SeedList>,
-    pub(super) snapshot: Option<Memo>,
+    pub(super) snapshot: Option<Snapshot>,
     pub(super) last_addresses: LastAddresses,
     seat: Option<SeedName>,
     snapshot_files: SnapshotFiles,
@@ -246,8 +246,8 @@ impl StateDir {
 
     /// Writes the snapshot and reports the result to the driver. Returns whether both copies are on
     /// disk.
-    fn write_snapshot(&mut self, snapshot: &Memo, driver: &RequestQueue) -> bool {
-        let report = |outcome| driver.send(Request::Update(Update::MemoStored(outcome)));
+    fn write_snapshot(&mut self, snapshot: &Snapshot, driver: &RequestQueue) -> bool {
+        let report = |outcome| driver.send(Request::Update(Update::SnapshotStored(outcome)));
         let written = self.snapshot_files.write(snapshot, || report(Ok(snapshot.token())));
         if written.is_ok() && self.is_foreign && self.locks.0.is_some() {
             let [old_lock, format] = [OLD_LOCK_FILE, FORMAT_FILE].map(|name| self.file.with_file_name(name));

@@ -111,7 +111,7 @@ fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
     let me = status.me.name.clone();
     match warning {
         event::Warning::SeedsNotStored(_)
-        | event::Warning::MemoNotStored(_)
+        | event::Warning::SnapshotNotStored(_)
         | event::Warning::DistantJoin { .. }
         | event::Warning::FewVoters { .. } => vec![me],
         event::Warning::SeedsLag(lagging) => {

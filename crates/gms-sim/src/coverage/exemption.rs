@@ -112,12 +112,14 @@ pub enum Exemption {
     /// No voter with an intact snapshot was back in time, or several clusters were founded in a
     /// row.
     #[strum(to_string = "no seed of the new cluster remembered the schedule")]
-    NoMemo,
-    /// A new cluster was waiting for memos, or a disk was full.
+    #[serde(rename = "no_memo")]
+    NoSnapshot,
+    /// A new cluster was waiting for snapshots, or a disk was full.
     ///
     /// This counts only while status names that problem.
     #[strum(to_string = "the schedule was waiting for memos or disks")]
-    AwaitsMemos,
+    #[serde(rename = "awaits_memos")]
+    AwaitsSnapshots,
     /// No seed of a new cluster had, stored or remembered the member timeout.
     ///
     /// For the old T, two clusters may then act.

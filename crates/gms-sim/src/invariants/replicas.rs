@@ -15,7 +15,7 @@ use crate::observe::Look;
 use crate::process::Process;
 use crate::truth::Phase;
 
-/// How many writes in a row a start can take: the stored list, a newer one, and each with a memo.
+/// How many writes in a row a start can take: the stored list, a newer one, and each with a snapshot.
 const WRITES: u32 = 4;
 
 /// Returns how much longer than fixed seeds the replicas may take to come together, or why they
@@ -26,7 +26,7 @@ pub(super) fn time_to_meet(look: Look<'_>) -> Result<Duration, Exemption> {
     let existing = || look.processes.iter().filter(|it| it.exists());
     if !existing().any(|it| it.may_act(look.now)) {
         // A bootstrap needs a stored list (rp-3). With trusted DNS, it needs each replica (rp-11).
-        Exemption::AwaitsMemos.when(!look.truth.disks.full.is_empty())?;
+        Exemption::AwaitsSnapshots.when(!look.truth.disks.full.is_empty())?;
         if replicas.trust_dns.is_some() {
             look.truth.conditions.were_fair_since(look.now)?;
             Exemption::BadNetwork.when(existing().any(|it| !look.is_reachable(it)))?;

@@ -6,7 +6,7 @@
 //! check compares the runs that really happened with the job's replicated record, `Progress`.
 //!
 //! GMS has no durable log, so if most voters restart, they bootstrap a new cluster from their
-//! snapshots (`memos`). If those may be stale, it reports a *gap*: a period with unknown runs.
+//! snapshots. If those may be stale, it reports a *gap*: a period with unknown runs.
 //! Replicas can also found a second cluster. Each such *lineage* has its own history until they reunite.
 
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ fn seed_hosts<'a>(look: Look<'a>) -> impl Iterator<Item = &'a Process> {
 /// Gives a reason to skip the check while a schedule may rightly wait for clocks, snapshots or
 /// disks, even in a stable cluster.
 pub(super) fn may_go_on(look: Look<'_>) -> Result<(), Exemption> {
-    have_right_clocks(look).and_then(|()| have_memos(look))
+    have_right_clocks(look).and_then(|()| have_snapshots(look))
 }
 
 /// Whether most voters run with clocks within half a member timeout of the true time, and so within
@@ -82,7 +82,7 @@ fn have_right_clocks(look: Look<'_>) -> Result<(), Exemption> {
 
 /// Excuses a stall while a new cluster may wait for a voter's snapshot, or too few disks work.
 /// Either excuse counts only if `gms status` names the cause.
-fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
+fn have_snapshots(look: Look<'_>) -> Result<(), Exemption> {
     let lacks_seed = look
         .views()
         .any(|view| view.is_restoring_schedules() && view.voters_by_seat().any(|it| it.is_none()));
@@ -96,7 +96,7 @@ fn have_memos(look: Look<'_>) -> Result<(), Exemption> {
         present.flat_map(|it| it.health(look.now).problems).any(|it| codes.contains(&it.kind.as_str()))
     };
     let lacks_disks = 2 * can_sync <= look.truth.seeds.len();
-    Exemption::AwaitsMemos.when(
+    Exemption::AwaitsSnapshots.when(
         may_wait && is_said(&["schedules_wait"])
             || lacks_disks && is_said(&["schedules_not_stored", "seeds_lag"]),
     )
@@ -121,8 +121,8 @@ pub(super) fn fault_of_gap(
         .then_some("a gap has a time that no older cluster can have run")
 }
 
-/// Describes schedules that still wait for memos, or a job of clients that has run nothing that was
-/// due after `since`.
+/// Describes schedules that still wait for snapshots, or a job of clients that has run nothing that
+/// was due after `since`.
 pub(crate) fn stalled_schedule(look: Look<'_>, since: Timestamp) -> Option<String> {
     let is_wanted = look.truth.clients.iter().any(|it| {
         it.job.as_ref().is_some_and(|job| can_be_scheduled(look, job)) && it.is_alive && look.serves(it.host)

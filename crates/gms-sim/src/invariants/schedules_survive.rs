@@ -1,7 +1,7 @@
 //! Invariant: a cron job's history survives the loss of its cluster, or the loss is reported.
 //!
 //! GMS has no durable log. If most voters (`seeds`) restart, they bootstrap, or *found*, a new
-//! cluster from their snapshots (`memos`). A snapshot is intact if its process kept running, or if
+//! cluster from their snapshots. A snapshot is intact if its process kept running, or if
 //! the option for durable schedules synced it to disk.
 //!
 //! With intact snapshots at a majority, no scheduled time may be lost, unless the wait for those
@@ -23,7 +23,7 @@ use crate::scenario::Fault;
 
 use super::progress::quiet_since;
 
-/// For how many member timeouts a schedule waits for missing memos: without and with durability.
+/// For how many member timeouts a schedule waits for missing snapshots: without and with durability.
 pub(crate) const WAITS: [u32; 2] = [12, 60];
 
 /// The newest progress that any member has installed.
@@ -116,7 +116,7 @@ impl SchedulesSurvive {
         };
         let intact =
             look.hosts_of(seeds).filter(|host| is_intact(host) && (!is_founded || saw_command(host))).count();
-        // A joiner's memo comes too late for the view that lets it in.
+        // A joiner's snapshot comes too late for the view that lets it in.
         let earlier = || view.members().iter().filter(|m| m.joined_in < view.id()).map(|m| &*m.member);
         let present =
             earlier().filter(|it| view.is_voter(&it.id)).filter_map(host_of).filter(is_intact).count();
@@ -134,14 +134,14 @@ impl SchedulesSurvive {
         let has_copy = are_replicas
             && is_durable
             && earlier().filter_map(host_of).any(|host| look.truth.disks.had_schedules(host));
-        // A cluster in between may have known nothing, and its memos say so.
+        // A cluster in between may have known nothing, and its snapshots say so.
         let is_known = (present > 0 || has_copy) && self.foundings.len() == 1;
         if new.progress.gap.is_some_and(|gap| gap.until_ms >= new.progress.from_ms) {
             Ok(())
         } else if is_known {
             Err(format!("{lost} slots are lost, and no gap shows it: {:?}", new.progress))
         } else {
-            self.tally.exempt(Exemption::NoMemo);
+            self.tally.exempt(Exemption::NoSnapshot);
             Ok(())
         }
     }

@@ -393,7 +393,7 @@ impl Day<'_> {
     fn ambush(&mut self) {
         let (t, mut restarts) = (self.site.scenario.member_timeout, self.running.clone());
         let moment =
-            [Moment::ListWrite, Moment::ListWrite, Moment::MemoWrite, Moment::Founding, Moment::Step]
+            [Moment::ListWrite, Moment::ListWrite, Moment::SnapshotWrite, Moment::Founding, Moment::Step]
                 [self.site.rng.usize(0..5)];
         // Provoke that moment. A shutdown causes a `Step`, which is a change of the voters. A power cut causes a
         // founding, here without one replica. Both make replicas write their lists and snapshots.

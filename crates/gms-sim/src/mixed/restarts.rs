@@ -1,7 +1,7 @@
 //! Generates random scenarios in which a scheduled job must survive the loss of its cluster.
 //!
 //! When most *seeds* (voting members) restart, they bootstrap a new cluster. It restores the job's
-//! progress from *memos*, the snapshots that members keep in memory or in a state directory. With
+//! progress from the snapshots that members keep in memory or in a state directory. With
 //! *durable schedules*, a run starts only after a majority has synced it to disk.
 //!
 //! These scenarios force one bootstrap after another, with power cuts, restarts, and lost or full
@@ -103,8 +103,8 @@ fn spoil_disk(site: &mut Site<'_>, at: Duration) -> Duration {
     at
 }
 
-/// One host limits the wire version for a while, or durability is turned off host by host. Old memos
-/// must not count after the latter.
+/// One host limits the wire version for a while, or durability is turned off host by host. Old
+/// snapshots must not count after the latter.
 fn change_setting(site: &mut Site<'_>, mut at: Duration) -> Duration {
     if site.rng.bool() {
         let (host, ends) = (site.host(), (at + site.up_to(8)).min(site.scenario.run_for));

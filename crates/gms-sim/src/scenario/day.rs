@@ -96,7 +96,8 @@ pub enum Moment {
     /// A replica writes its list of voters.
     ListWrite,
     /// A member writes its snapshot.
-    MemoWrite,
+    #[serde(rename = "memo-write")]
+    SnapshotWrite,
     /// A new cluster starts.
     Founding,
     /// The voters change.

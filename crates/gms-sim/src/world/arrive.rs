@@ -68,9 +68,9 @@ impl World {
             // A role is a distributed lock.
             Item::Move { role } => self.move_role(role),
             Item::WorkEnds { process, role, token } => self.end_work(process, role, token),
-            // A disk write ends: of the list of voters, or of the cluster's snapshot (memo).
+            // A disk write ends: of the list of voters, or of the cluster's snapshot.
             Item::Synced { process } => self.finish_write(process),
-            Item::MemoSynced { process } => self.finish_memo(process),
+            Item::SnapshotSynced { process } => self.finish_snapshot(process),
             Item::Leaves { process, shutdown } => self.leave_when_done(process, shutdown),
             Item::Lookup { process } => self.look_up(process),
             Item::Resolved { process, found } => self.finish_lookup(process, found),

@@ -3,7 +3,7 @@
 //! Nothing waits for these writes, and no promise rests on them. So they take no time here, and the
 //! invariants about disks don't see them.
 
-use gms_core::engine::{Memo, Setup};
+use gms_core::engine::{Setup, Snapshot};
 use gms_core::seeds::SeedList;
 
 /// The files of the last process that has used the directory.
@@ -12,7 +12,7 @@ pub(super) struct DefaultDir {
     /// That process's name and `--join`. Others get a directory of their own.
     key: Option<(Option<String>, SeedList)>,
     pub(super) seeds: Option<SeedList>,
-    pub(super) memo: Option<Memo>,
+    pub(super) snapshot: Option<Snapshot>,
 }
 
 impl DefaultDir {
@@ -24,6 +24,6 @@ impl DefaultDir {
         }
         setup.has_default_dir = true;
         setup.stored_seeds.clone_from(&self.seeds);
-        setup.stored_memo.clone_from(&self.memo);
+        setup.stored_snapshot.clone_from(&self.snapshot);
     }
 }

@@ -115,8 +115,8 @@ enum Item {
     Order { order: Box<Fault>, until: Timestamp },
     /// A write of the seed list (the voters' addresses) to disk ends.
     Synced { process: usize },
-    /// A write of the memo (the member's snapshot of its cluster) to disk ends.
-    MemoSynced { process: usize },
+    /// A write of the member's snapshot to disk ends.
+    SnapshotSynced { process: usize },
     /// A member that shuts down checks whether it may leave.
     Leaves { process: usize, shutdown: gms_core::engine::Shutdown },
     /// A replica may resolve its name again.

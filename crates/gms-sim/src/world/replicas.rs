@@ -190,7 +190,11 @@ impl World {
     pub(crate) fn largest_token_outside(&self, cluster: ClusterId) -> Token {
         let inherits = |heir: &Process, grant: &Grant| {
             // A slow or broken disk may have stored nothing of that cluster.
-            heir.engine.setup().stored_memo.as_ref().is_some_and(|memo| memo.token() > grant.epoch)
+            heir.engine
+                .setup()
+                .stored_snapshot
+                .as_ref()
+                .is_some_and(|snapshot| snapshot.token() > grant.epoch)
                 && self.processes[grant.process].replica().is_some_and(|it| heir.has_seat(&it.seat))
         };
         let is_known =

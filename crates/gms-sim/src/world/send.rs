@@ -78,9 +78,9 @@ impl World {
                 self.start_watch(from, watch, address, handshake)
             }
             Output::StopWatch { watch } => self.watches.stop(from, watch),
-            // Disk writes: the list of voters (seeds), and a snapshot of the cluster (memo).
+            // Disk writes: the list of voters (seeds), and a snapshot of the cluster.
             Output::StoreSeeds(list) => self.store_seeds(from, list),
-            Output::StoreMemo(memo) => self.store_memo(from, *memo),
+            Output::StoreSnapshot(snapshot) => self.store_snapshot(from, *snapshot),
             // News of a request for a lock (a claim). The range of its id says who asked: the
             // member's own application, a cron daemon (worker) or another client.
             Output::Claim(id, state) if id >= OWN_SHARDS => self.take_offers(from, id, state),
@@ -273,7 +273,7 @@ impl World {
                 self.queue.push(self.now + wait, Item::Begin { host, slot, after: index });
             }
             None => {
-                self.flush_memos(self.processes[index].host);
+                self.flush_snapshots(self.processes[index].host);
                 self.end_watches(index, WatchEnd::Goodbye);
                 self.publish_addresses();
             }

@@ -1,8 +1,8 @@
 //! Starts processes, and keeps the settings and disk that each host has across restarts.
 //!
 //! A host's state directory holds two things. The *seed list* has the addresses of the voting
-//! members, and the *memo* is the member's snapshot of its cluster, including job progress. Writes
-//! take time, can fail on a full disk, and can be lost in a crash.
+//! members, and the *snapshot* is what the member remembers of its cluster, including job progress.
+//! Writes take time, can fail on a full disk, and can be lost in a crash.
 //!
 //! This module also starts a process's next *incarnation*, with which a removed member rejoins
 //! under a new id.
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use gms_core::Reunite;
 use gms_core::config::TimingOverrides;
-use gms_core::engine::{Command, Input, Memo, Setup, Update, wait_for_seed_name};
+use gms_core::engine::{Command, Input, Setup, Snapshot, Update, wait_for_seed_name};
 use gms_core::replicas::ReplicaSetup;
 use gms_core::seeds::{SeedList, SeedName};
 use gms_core::wire::WireVersion;
@@ -127,11 +127,11 @@ impl World {
         self.queue.push(self.now + sync, Item::Synced { process });
     }
 
-    /// Starts to write a memo, or queues it in place of any that waits.
-    pub(super) fn store_memo(&mut self, process: usize, memo: Memo) {
+    /// Starts to write a snapshot, or queues it in place of any that waits.
+    pub(super) fn store_snapshot(&mut self, process: usize, snapshot: Snapshot) {
         if let Some(dir) = self.default_dir_of(process) {
-            dir.memo = Some(memo);
-        } else if self.truth.disks.begin(self.processes[process].host, memo) {
+            dir.snapshot = Some(snapshot);
+        } else if self.truth.disks.begin(self.processes[process].host, snapshot) {
             self.plan_sync(process, Duration::ZERO);
         }
     }
@@ -148,7 +148,7 @@ impl World {
         let installation = self.installation(self.processes[process].host);
         let sync = installation.sync.expect("only a process with a state directory stores");
         self.truth.disks.slowest = self.truth.disks.slowest.max(sync + pause);
-        self.queue.push(self.now + pause + sync, Item::MemoSynced { process });
+        self.queue.push(self.now + pause + sync, Item::SnapshotSynced { process });
     }
 
     /// Whether a host's disk is broken, or has filled before a replica's first list reserved space.
@@ -159,20 +159,23 @@ impl World {
         self.truth.disks.full.contains(&host) && !is_reserved || self.truth.disks.broken.contains(&host)
     }
 
-    /// Completes the write of a memo, unless its process has died.
-    pub(super) fn finish_memo(&mut self, process: usize) {
+    /// Completes the write of a snapshot, unless its process has died.
+    pub(super) fn finish_snapshot(&mut self, process: usize) {
         let Some(index) = self.owner_of(process) else { return };
         let host = self.processes[index].host;
         let is_full = self.lacks_room(host);
-        let synced = self.truth.disks.finish(host, is_full).map(Memo::token);
+        let synced = self.truth.disks.finish(host, is_full).map(Snapshot::token);
         if self.truth.disks.is_writing(host) {
             self.plan_sync(process, if synced.is_some() { Duration::ZERO } else { WRITE_AGAIN });
         }
-        self.report_write(index, Update::MemoStored(synced.ok_or_else(|| String::from("the disk is full"))));
+        self.report_write(
+            index,
+            Update::SnapshotStored(synced.ok_or_else(|| String::from("the disk is full"))),
+        );
     }
 
     /// A member that stops waits a while for its disk, as the runtime does.
-    pub(super) fn flush_memos(&mut self, host: Host) {
+    pub(super) fn flush_snapshots(&mut self, host: Host) {
         let is_in_time = !self.lacks_room(host)
             && self.installation(host).sync.is_some_and(|sync| sync * 2 <= LAST_WRITES);
         while is_in_time && self.truth.disks.is_writing(host) {
@@ -180,7 +183,7 @@ impl World {
         }
     }
 
-    /// The host's last process is gone. The memo that it had not synced may have reached the disk.
+    /// The host's last process is gone. The snapshot that it had not synced may have reached the disk.
     fn end_writes(&mut self, host: Host) {
         if self.truth.disks.is_writing(host) && self.rng.bool() {
             let is_full = self.lacks_room(host);
@@ -215,7 +218,7 @@ impl World {
         // Each replica writes when it starts, but what matters are the writes for a cluster.
         if self.processes[index].view().is_some() {
             let is_list = matches!(update, Update::SeedsStored(_));
-            self.reach(index, if is_list { Moment::ListWrite } else { Moment::MemoWrite });
+            self.reach(index, if is_list { Moment::ListWrite } else { Moment::SnapshotWrite });
         }
         // An update only changes the engine's state. A frozen process acts on it when it runs
         // again.
@@ -261,7 +264,7 @@ impl World {
         if let Some(installation) = self.installations.get(&host) {
             (setup.stores_seeds, setup.wire_limit) = (installation.sync.is_some(), installation.wire_limit);
             setup.stored_seeds.clone_from(&installation.stored);
-            setup.stored_memo = self.truth.disks.stored(host).cloned();
+            setup.stored_snapshot = self.truth.disks.stored(host).cloned();
             setup.durable_schedules = installation.wants_durable && setup.stores_seeds;
             setup.config.timing = installation.timing.clone().unwrap_or(setup.config.timing);
         }

@@ -13,8 +13,8 @@ use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::model::token::Token;
 use crate::wire::decode::DecodeError;
 
-const ASK_MEMO: u8 = 0;
-const MEMO: u8 = 1;
+const ASK_SNAPSHOT: u8 = 0;
+const SNAPSHOT: u8 = 1;
 const ASK: u8 = 2;
 const ANSWER: u8 = 3;
 const PIECE: u8 = 16;
@@ -28,8 +28,8 @@ const STOPPED: u8 = 32;
 
 pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
     let (tag, numbers, bytes): (u8, &[u64], &[u8]) = match body {
-        NoteBody::AskMemo => (ASK_MEMO, &[], &[]),
-        NoteBody::Memo(bytes) => (MEMO, &[], bytes),
+        NoteBody::AskSnapshot => (ASK_SNAPSHOT, &[], &[]),
+        NoteBody::Snapshot(bytes) => (SNAPSHOT, &[], bytes),
         NoteBody::Ask { id, bytes } => (ASK, &[*id], bytes),
         NoteBody::Answer { id, bytes } => (ANSWER, &[*id], bytes),
         NoteBody::Piece { id, index, count, bytes } => {
@@ -57,8 +57,8 @@ pub(super) fn write(out: &mut Vec<u8>, body: &NoteBody) {
 pub(super) fn read(mut reader: Reader<'_>) -> Result<NoteBody, DecodeError> {
     let [tag] = reader.array()?;
     Ok(match tag {
-        ASK_MEMO if reader.rest().is_empty() => NoteBody::AskMemo,
-        MEMO => NoteBody::Memo(reader.rest().to_vec()),
+        ASK_SNAPSHOT if reader.rest().is_empty() => NoteBody::AskSnapshot,
+        SNAPSHOT => NoteBody::Snapshot(reader.rest().to_vec()),
         ASK => NoteBody::Ask { id: reader.number()?, bytes: reader.rest().to_vec() },
         ANSWER => NoteBody::Answer { id: reader.number()?, bytes: reader.rest().to_vec() },
         PIECE => {
@@ -141,8 +141,8 @@ mod tests {
     //= docs/protocol.md#wr-12
     fn every_kind_of_note_has_its_golden_bytes() {
         let golden: [(NoteBody, &[u8]); 10] = [
-            (NoteBody::AskMemo, &[0]),
-            (NoteBody::Memo(vec![7, 8]), &[1, 7, 8]),
+            (NoteBody::AskSnapshot, &[0]),
+            (NoteBody::Snapshot(vec![7, 8]), &[1, 7, 8]),
             (NoteBody::Ask { id: 300, bytes: vec![7] }, &[2, 251, 44, 1, 7]),
             (NoteBody::Answer { id: 5, bytes: Vec::new() }, &[3, 5]),
             (NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }, &[16, 5, 1, 2, 7]),

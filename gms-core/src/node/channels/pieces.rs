@@ -68,7 +68,7 @@ mod tests {
     #[test]
     //= docs/protocol.md#wr-13
     fn sixteen_pieces_fit_datagrams_and_may_come_in_any_order() {
-        let largest = note(NoteBody::Memo((0..=255).cycle().take(16 * PIECE_BYTES - 45).collect()));
+        let largest = note(NoteBody::Snapshot((0..=255).cycle().take(16 * PIECE_BYTES - 45).collect()));
         let mut pieces: Vec<_> = cut(u64::MAX, &encoded_note(&largest)).collect();
         assert_eq!((pieces.len(), cut(1, &[0; 16 * PIECE_BYTES + 1]).count()), (16, 0));
         assert!(pieces.iter().all(|piece| encoded_note(&note(piece.clone())).len() <= DATAGRAM_BYTES_MAX));
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn only_the_newest_message_is_put_together() {
-        let message = note(NoteBody::Memo(vec![1; PIECE_BYTES]));
+        let message = note(NoteBody::Snapshot(vec![1; PIECE_BYTES]));
         let [old, new] = [1, 2].map(|id| cut(id, &encoded_note(&message)).collect::<Vec<_>>());
         let bad = |index, count, size| NoteBody::Piece { id: 2, index, count, bytes: vec![0; size] };
         let mut slot = None;

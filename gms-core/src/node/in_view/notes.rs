@@ -89,8 +89,8 @@ impl InView {
 
     fn handle_note(&mut self, from: MemberId, body: NoteBody, out: &mut Outbox) {
         match body {
-            NoteBody::AskMemo => self.handle_snapshot_request(from, out),
-            NoteBody::Memo(bytes) => self.handle_snapshot(from, &bytes),
+            NoteBody::AskSnapshot => self.handle_ask_snapshot(from, out),
+            NoteBody::Snapshot(bytes) => self.handle_snapshot(from, &bytes),
             NoteBody::Ask { .. } | NoteBody::Answer { .. } => out.deliver_note(from, body),
             NoteBody::NoDatagrams => {
                 self.channels.handle_no_datagrams(&self.facts, from);

@@ -15,14 +15,14 @@ use crate::member::MemberId;
 use crate::message::NoteBody;
 use crate::model::token::Token;
 use crate::snapshot::durable::Storage;
-use crate::snapshot::{Memo, Summary, TOKEN_HEADROOM};
+use crate::snapshot::{Snapshot, Summary, TOKEN_HEADROOM};
 
 use super::{End, InView};
 
 impl InView {
     /// Builds the snapshot. `with_vote` adds the change that this member has accepted in Paxos,
     /// which may have been decided. It is set when the membership ends, so that vote is the last.
-    pub(in crate::node) fn build_snapshot(&self, with_vote: bool) -> Option<Memo> {
+    pub(in crate::node) fn build_snapshot(&self, with_vote: bool) -> Option<Snapshot> {
         let view = &self.facts.view;
         let vote = if with_vote { self.agreement.acceptor.accepted() } else { None };
         let next = vote.and_then(|vote| Some((view.apply(&vote.change).ok()?, vote.ballot)));
@@ -86,11 +86,11 @@ impl InView {
         self.roles.recheck_snapshots();
     }
 
-    pub(super) fn handle_snapshot_request(&self, from: MemberId, out: &mut Outbox) {
+    pub(super) fn handle_ask_snapshot(&self, from: MemberId, out: &mut Outbox) {
         if self.facts.view.is_voter(&from)
             && let Some(snapshot) = &self.inherited.snapshot
         {
-            out.note(from, NoteBody::Memo(snapshot.encode()));
+            out.note(from, NoteBody::Snapshot(snapshot.encode()));
         }
     }
 

@@ -20,14 +20,14 @@ use crate::membership::seed_table::Channel;
 use crate::message::{Datagram, DatagramBody, Frame, FrameBody, Note, NoteBody};
 use crate::node::in_view::InView;
 use crate::node::{Node, Phase};
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::time::Timestamp;
 
 use super::{Replica, other_cluster};
 
 impl Replica {
     /// Handles a member's first view. If it must wait for a former cluster's leases, returns their end.
-    pub(in crate::node) fn enter(&mut self, facts: &Facts, snapshot: Option<&Memo>) -> Option<Timestamp> {
+    pub(in crate::node) fn enter(&mut self, facts: &Facts, snapshot: Option<&Snapshot>) -> Option<Timestamp> {
         self.step = None;
         if self.site.joins_strangers || self.setup.reunite == Reunite::Never {
             self.former_voters = None;

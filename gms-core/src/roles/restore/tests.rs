@@ -42,7 +42,7 @@ fn running(is_durable: bool) -> Fixture {
     test
 }
 
-fn snapshot(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
+fn snapshot(test: &Fixture, n: u8, vote: Option<&Change>) -> Snapshot {
     let view = &test.facts.view;
     let next = vote.map(|change| view.apply(change).unwrap());
     let vote = next.as_ref().map(|next| (next, Ballot { round: 0, place: 0 }));
@@ -50,7 +50,7 @@ fn snapshot(test: &Fixture, n: u8, vote: Option<&Change>) -> Memo {
 }
 
 /// A new cluster whose members have brought these snapshots.
-fn heir(snapshots: &[(u8, Memo)]) -> Fixture {
+fn heir(snapshots: &[(u8, Snapshot)]) -> Fixture {
     let mut test = cluster();
     for (n, snapshot) in snapshots {
         test.install(test.amended(&id(*n), |member| snapshot.advertise(member)));
@@ -67,7 +67,7 @@ fn restored(test: &Fixture) -> Option<Progress> {
     jobs[0].state.as_ref()?.1.progress
 }
 
-fn open_slot(snapshots: &[(u8, Memo)]) -> Option<u64> {
+fn open_slot(snapshots: &[(u8, Snapshot)]) -> Option<u64> {
     restored(&heir(snapshots)).unwrap().running.map(|run| run.slot_ms)
 }
 
@@ -197,7 +197,7 @@ fn the_witness_has_the_newest_schedules() {
     old.install(start(&old, 20));
     let fresh = snapshot(&old, 1, None);
     // Both have since been in clusters that ended before they had restored anything.
-    let later = |snapshot: Memo, by| Memo { token: Token(old.facts.view.token().0 + by), ..snapshot };
+    let later = |snapshot: Snapshot, by| Snapshot { token: Token(old.facts.view.token().0 + by), ..snapshot };
     let mut new = Fixture::new(5, &RoleWish::new("service"));
     for (n, snapshot) in [(3, later(fresh, 1_000)), (4, later(stale, 2_000))] {
         new.install(new.amended(&id(n), |member| snapshot.advertise(member)));

@@ -21,7 +21,7 @@ use crate::model::token::Token;
 use crate::runtime::drain_file;
 use crate::runtime::request::{Request, RequestQueue};
 use crate::seeds::SeedName;
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::time::Timestamp;
 
 use super::{LOCK_FILE, OLD_LOCK_FILE, StateDir};
@@ -78,7 +78,7 @@ impl Watch {
         Some(self.first_token.unwrap_or(last)..=last)
     }
 
-    pub(super) fn note_written(&mut self, snapshot: &Memo) {
+    pub(super) fn note_written(&mut self, snapshot: &Snapshot) {
         self.first_token.get_or_insert_with(|| snapshot.token());
     }
 
@@ -159,7 +159,7 @@ impl Watch {
         }
         // Only the next write of a snapshot takes that report back.
         if dir.snapshot.is_some() {
-            driver.send(Request::Update(Update::MemoStored(Err(fault.clone()))));
+            driver.send(Request::Update(Update::SnapshotStored(Err(fault.clone()))));
         } else {
             tracing::warn!(target: "gms::stored_seeds", "{fault}");
         }

@@ -1,4 +1,4 @@
-//! Stores the member's snapshot ([`Memo`]) of timing, fencing token and job schedules in two
+//! Stores the member's [`Snapshot`] of timing, fencing token and job schedules in two
 //! identical files.
 //!
 //! A job may wait for this write, and a full disk must not block the job that cleans it. So the
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use gms_text::durable;
 
 use crate::platform;
-use crate::snapshot::Memo;
+use crate::snapshot::Snapshot;
 use crate::view::roles::decoded::SCHEDULES_MAX;
 use crate::wire::roles::v3::JOB_ROW_BYTES_MAX;
 
@@ -57,7 +57,7 @@ pub(super) struct SnapshotFiles {
 impl SnapshotFiles {
     /// Reads both files, and returns the newest snapshot. Errors are only logged: starting without
     /// a snapshot is better than not starting.
-    pub(super) fn open(dir: &Path, cluster: &str) -> (Self, Option<Memo>) {
+    pub(super) fn open(dir: &Path, cluster: &str) -> (Self, Option<Snapshot>) {
         let mut copies = NAMES.map(|name| (dir.join(name), read(&dir.join(name), cluster)));
         copies.sort_by_key(|(_, copy)| copy.as_ref().ok().map(|(serial, _)| *serial));
         let [(older, spare), (newer, best)] = copies;
@@ -89,7 +89,7 @@ impl SnapshotFiles {
     }
 
     /// Writes both copies, and calls `synced` after the first.
-    pub(super) fn write(&mut self, snapshot: &Memo, synced: impl FnOnce()) -> Result<(), String> {
+    pub(super) fn write(&mut self, snapshot: &Snapshot, synced: impl FnOnce()) -> Result<(), String> {
         self.serial = self.serial.saturating_add(1);
         let bytes = encode(&self.cluster, self.serial, &snapshot.encode());
         self.write_copy(&bytes)?;
@@ -141,7 +141,7 @@ fn encode(cluster: &str, serial: u64, snapshot: &[u8]) -> Vec<u8> {
     [&header, &hash.as_bytes()[..16], snapshot].concat()
 }
 
-fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), ReadError> {
+fn read(path: &Path, cluster: &str) -> Result<(u64, Snapshot), ReadError> {
     match gms_text::open_plain(path).and_then(|file| gms_text::bytes_from(file, gms_text::limits::TEXT)) {
         // The file only reserves space.
         Ok(bytes) if bytes.len() == RESERVED && bytes.iter().all(|byte| *byte == 0) => {
@@ -153,7 +153,7 @@ fn read(path: &Path, cluster: &str) -> Result<(u64, Memo), ReadError> {
     }
 }
 
-fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), ReadError> {
+fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Snapshot), ReadError> {
     let (format, rest) =
         bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk).ok_or(ReadError::Damaged)?;
     if u32::from_be_bytes(*format) > FORMAT {
@@ -167,7 +167,7 @@ fn parse(bytes: &[u8], cluster: &str) -> Result<(u64, Memo), ReadError> {
         if !bytes.starts_with(&encode(cluster, serial, snapshot)) {
             return None;
         }
-        Some((serial, Memo::decode(snapshot)?))
+        Some((serial, Snapshot::decode(snapshot)?))
     };
     whole().ok_or(ReadError::Damaged)
 }
@@ -177,9 +177,9 @@ mod tests {
     use super::*;
     use crate::testing::*;
 
-    fn snapshot(token: u64) -> Memo {
+    fn snapshot(token: u64) -> Snapshot {
         let (token, timing, wire) = (Token(token), Timing::default(), WireVersion::COMMON);
-        Memo {
+        Snapshot {
             token,
             rest: timing.removal_silence(),
             timing,

@@ -1,6 +1,6 @@
 //! Decides whether the state of jobs must survive the loss of their cluster.
 //!
-//! If most voters restart, they bootstrap a new cluster from the snapshots (*memos*) on their disks.
+//! If most voters restart, they bootstrap a new cluster from the snapshots on their disks.
 //! GMS promises that nothing is lost if a majority of those is intact. The new cluster soon writes
 //! new snapshots, so the invariants note beforehand which disks had one.
 
@@ -41,6 +41,6 @@ impl Backups {
         let was_turned_off = look.has_had(|it| matches!(it, Fault::DurableSchedules { on: false, .. }));
         // The newest list may be another lineage's.
         let seats = if look.truth.lineages.are_several() { self.seats } else { look.truth.seeds.len() };
-        Exemption::NoMemo.when(was_turned_off || 2 * intact <= seats)
+        Exemption::NoSnapshot.when(was_turned_off || 2 * intact <= seats)
     }
 }

@@ -181,8 +181,8 @@ impl Site {
             Output::StartProbe { probe, .. } => {
                 self.mail.push_back((host, Input::ProbeDone { probe, outcome: ProbeOutcome::Joining }));
             }
-            Output::StoreMemo(memo) => {
-                self.mail.push_back((host, Input::Update(Update::MemoStored(Ok(memo.token())))))
+            Output::StoreSnapshot(snapshot) => {
+                self.mail.push_back((host, Input::Update(Update::SnapshotStored(Ok(snapshot.token())))))
             }
             Output::Claim(ClaimId(job), state) => {
                 state.expect("the claim goes on").turns.iter().for_each(|turn| self.work(host, job, turn));

@@ -222,12 +222,12 @@ pub(crate) static CASES: &[Case] = &[
     case(&[AnySecretReleases], of!(member_crashes), 8, ONE_OWNER),
     case(&[WordOutlivesTurn], of!(member_restarts_and_the_next_crashes), 8, ONE_OWNER),
     case(&[ReleaseIgnoresToken], of!(turns_are_short), 8, ONE_OWNER),
-    // Cron jobs. A slot is a scheduled time, and a memo is a voter's snapshot of the schedules.
+    // Cron jobs. A slot is a scheduled time.
     case(&[PrioritiesIgnored], of!(job_moves), 8, "a role goes to its best fit candidate"),
     case(&[OwnersClockDecides], of!(job_moves), 16, "a slot starts before it is due"),
     case(&[OwnClockIsClusterTime], of!(clock_is_ahead), 4, "a slot starts before it is due on a majority"),
     case(&[MissedSlotsUncounted], of!(job_moves), 16, "the counts don't add up"),
-    case(&[OneMemoIsEnough], of!(a_stale_memo_is_left), 8, "began after"),
+    case(&[OneSnapshotIsEnough], of!(a_stale_snapshot_is_left), 8, "began after"),
     case(&[RunsDontWaitForDisks], of!(power_fails_before_sync), 16, "began after"),
     case(&[VotesAreNotKept], of!(only_a_vote_is_left), 24, "began after"),
     case(&[TroublesGoWithDetails], PROGRAMS, 1, "a host that has its program"),
@@ -267,7 +267,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[FullDiskBlocksList], replicas!("a-full-voter-leaves", ends_without_voters), 2, "voters"),
     case(&[FormerVotersForget], replicas!("the-last-voter-is-lost", ends_without_the_pause), 2, "pause"),
     case(&[IntactMajorityStartsOver], replicas!("an-operator-overtakes-dns", leaves_a_gap), 2, "gap"),
-    case(&[MemosOfOneListOnly], replicas!("power-fails-in-a-step", leaves_a_gap), 2, "gap"),
+    case(&[SnapshotsOfOneListOnly], replicas!("power-fails-in-a-step", leaves_a_gap), 2, "gap"),
     case(&[NoHandover], replicas!("most-voters-leave"), 4, "replicas only came and left"),
     case(&[RollCallSkipsLag], replicas!("dns-shows-the-past"), 4, ONE_ACTS),
     case(&[SlowLookupsSeemFresh], replicas!("a-lookup-takes-long"), 4, ONE_ACTS),

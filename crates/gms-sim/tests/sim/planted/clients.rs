@@ -73,7 +73,7 @@ fn job_with(seed: u64, faults: impl IntoIterator<Item = (Duration, Fault)>) -> S
 
 /// m2 is cut off before a scheduled run, and returns as the seeds that ran it restart. Only its
 /// outdated snapshot of the schedule is left.
-pub(crate) fn a_stale_memo_is_left(seed: u64) -> Scenario {
+pub(crate) fn a_stale_snapshot_is_left(seed: u64) -> Scenario {
     let restarts = [0, 1].map(|host| (T * 12, restart(host)));
     let cut = [
         (Duration::ZERO, Fault::Reschedule { host: 0, every: T * 10 }),

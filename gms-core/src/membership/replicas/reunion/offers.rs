@@ -16,7 +16,7 @@ use crate::message::NoteBody;
 use crate::model::roles::job::{Class, RoleMark};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
-use crate::snapshot::{Memo, Summary};
+use crate::snapshot::{Snapshot, Summary};
 use crate::time::Timestamp;
 use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
 use crate::view::{View, ViewId};
@@ -39,7 +39,7 @@ pub(crate) struct Offer {
 impl Offer {
     /// Returns what a new member has to offer. `voters` are those of the cluster that its `snapshot` is from.
     //= docs/protocol.md#rp-42
-    pub(crate) fn of(facts: &Facts, snapshot: &Memo, voters: &SeedList) -> Option<Self> {
+    pub(crate) fn of(facts: &Facts, snapshot: &Snapshot, voters: &SeedList) -> Option<Self> {
         planted!(JoinersDropPauses => return None);
         let (view, former) = (&facts.view, snapshot.last_lease?.cluster);
         let schedules = snapshot.schedules.as_ref().filter(|it| !it.is_distrusted())?;

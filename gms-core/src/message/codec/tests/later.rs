@@ -15,7 +15,7 @@ use crate::model::roles::job::{
 use crate::model::roles::request::{Kind, RoleRequest};
 use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
-use crate::snapshot::{Memo, Summary};
+use crate::snapshot::{Snapshot, Summary};
 use crate::testing::*;
 use crate::view::lift::ClusterChange;
 use crate::wire::container::{LastLease, Lineage, ReplicaField, write_replica};
@@ -65,8 +65,8 @@ type Example = (String, Vec<u8>);
 
 fn notes() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
     let bodies = [
-        ("AskMemo", NoteBody::AskMemo),
-        ("Memo", NoteBody::Memo(vec![7, 8])),
+        ("AskMemo", NoteBody::AskSnapshot),
+        ("Memo", NoteBody::Snapshot(vec![7, 8])),
         ("Ask", NoteBody::Ask { id: 300, bytes: vec![7] }),
         ("Answer", NoteBody::Answer { id: 300, bytes: vec![8] }),
         ("Piece", NoteBody::Piece { id: 5, index: 1, count: 2, bytes: vec![7] }),
@@ -194,7 +194,7 @@ fn updates() -> Vec<Example> {
 }
 
 fn snapshots() -> Vec<Example> {
-    let snapshot = |seed| Memo {
+    let snapshot = |seed| Snapshot {
         last_lease: None,
         token: Token(300),
         timing: message_of_seed(seed),
@@ -215,7 +215,7 @@ fn appended() -> Vec<Example> {
     let mark = RoleMark { progress: Some(progress), ..RoleMark::default() };
     let row = v2::job_row("job", Class::Schedule, &mark);
     assert_eq!(v2::read_job_row(&row).2, Some(mark));
-    let snapshot = Memo {
+    let snapshot = Snapshot {
         last_lease: None,
         token: Token(7),
         timing: timing(),
@@ -224,7 +224,7 @@ fn appended() -> Vec<Example> {
         schedules: None,
         results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Killed(11))))],
     };
-    assert_eq!(Memo::decode(&snapshot.encode()).as_ref(), Some(&snapshot));
+    assert_eq!(Snapshot::decode(&snapshot.encode()).as_ref(), Some(&snapshot));
     vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), snapshot.encode())]
 }
 

@@ -1,6 +1,6 @@
 //! Tests what becomes of a scheduled run that falls due during a power cut.
 //!
-//! The restarted voters restore the schedule from their snapshots (`memos`). With the option for
+//! The restarted voters restore the schedule from their snapshots. With the option for
 //! durable schedules, a majority has synced those to disk, so the run starts late. With too few
 //! reliable snapshots, they can't know whether it ran, and must report that period as a *gap*.
 
@@ -48,7 +48,7 @@ fn a_durable_job_runs_late_after_a_power_cut() {
 
 #[test]
 //= docs/protocol.md#sc-8
-fn a_minority_of_memos_shows_the_gap() {
+fn a_minority_of_snapshots_shows_the_gap() {
     let lost = [0, 1].map(|host| at(30, Fault::LoseStateDir { host })).into();
     for (down, faults) in sample([
         (&[0, 1][..], vec![]),
