@@ -76,7 +76,7 @@ fn codec(criterion: &mut Criterion) {
         let stage = stage(members);
         let body = FrameBody::Install(Installation::Whole {
             view: Box::new(stage.view.clone()),
-            rest: Duration::ZERO,
+            startup_grace: Duration::ZERO,
         });
         let frame = Frame { header: stage.heartbeat(0, 1).header, body };
         let mut bytes = Vec::new();

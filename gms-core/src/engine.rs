@@ -331,8 +331,8 @@ impl Engine {
                 .as_ref()
                 .map_or(Token::NONE, |snapshot| Token(snapshot.token.0 + TOKEN_HEADROOM).min(Token::MAX)),
         );
-        // `rest` is how long leases of the previous cluster can outlast the previous process.
-        let leases_end = snapshot.as_ref().map_or(Timestamp::ZERO, |snapshot| now + snapshot.rest);
+        // The grace period is how long leases of the previous cluster can outlast the previous process.
+        let leases_end = snapshot.as_ref().map_or(Timestamp::ZERO, |snapshot| now + snapshot.startup_grace);
         let mut past = Past {
             token: token.max(past.token),
             seeds: setup.stored_seeds.clone(),

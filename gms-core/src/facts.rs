@@ -89,7 +89,7 @@ impl Facts {
     /// Sets the time that is left of the startup grace period.
     //= docs/protocol.md#st-7
     pub(crate) fn set_startup_grace(&mut self, length: Duration) {
-        planted!(JoinersDontRest => if self.view.number() > 1 { return; });
+        planted!(JoinersSkipGrace => if self.view.number() > 1 { return; });
         self.startup_grace_ends = self.now + length;
     }
 

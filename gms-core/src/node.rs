@@ -561,8 +561,10 @@ impl Node {
             view.members().iter().map(|m| Member::clone(&m.member)).filter(|m| m.id != self.me.id).collect();
         self.enter(first);
         for member in others {
-            let body =
-                FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), rest: grace_period });
+            let body = FrameBody::Install(Installation::Whole {
+                view: Box::new(view.clone()),
+                startup_grace: grace_period,
+            });
             self.out.frame_to(member.endpoint.check_addr, member.id.short(), body);
         }
     }
@@ -708,7 +710,7 @@ impl Node {
             quorum: nobody,
             seeds: answers.into_iter().map(row).collect(),
             outdated: Vec::new(),
-            rest_left: std::time::Duration::ZERO,
+            startup_grace_left: std::time::Duration::ZERO,
             lease: None,
             connected_for: std::time::Duration::ZERO,
             timing: self.timing(),

@@ -6,9 +6,8 @@
 //! what catches each fault.
 //!
 //! Each variant describes the wrong behaviour, after the rule of `docs/protocol.md` that it breaks.
-//! T is the member timeout, and R (1.25 T) is the silence needed for a removal. In the names, the
-//! *rest* is a cluster's startup grace period. A *turn* is one term of owning a role, and a *slot*
-//! is a scheduled run.
+//! T is the member timeout, and R (1.25 T) is the silence needed for a removal. A *turn* is one
+//! term of owning a role, and a *slot* is a scheduled run.
 //!
 //! A *role* is a job or lock with one owner at a time, chosen from its *candidates*. A *client* is
 //! another program that holds a role through a member, under a lease from that member. The *seeds*
@@ -153,11 +152,11 @@ faults! {
     /// st-6: a member never gives its view up.
     NeverLetsGo,
     /// st-7: members act at once in a new cluster.
-    NoRest,
+    NoStartupGrace,
     /// st-7: a joiner ignores the startup grace period.
-    JoinersDontRest,
+    JoinersSkipGrace,
     /// st-7: acks from the startup grace period count for a lease.
-    OldAcksEndRest,
+    OldAcksEndGrace,
     /// st-8: a coordinator that does nothing is never succeeded.
     IdleCoordinatorStays,
     /// st-10: tokens start again with each cluster.
@@ -411,7 +410,7 @@ mod switch {
             let _nothing = plant(&[]);
             {
                 let _planted = plant(&[Planted::NoHold, Planted::NoRemovalVotes]);
-                assert!(is(Planted::NoHold) && is(Planted::NoRemovalVotes) && !is(Planted::NoRest));
+                assert!(is(Planted::NoHold) && is(Planted::NoRemovalVotes) && !is(Planted::NoStartupGrace));
                 let elsewhere = std::thread::spawn(|| {
                     let _nothing = plant(&[]);
                     is(Planted::NoHold)

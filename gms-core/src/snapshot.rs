@@ -43,7 +43,7 @@ pub struct Snapshot {
     pub(crate) timing: Timing,
     /// The next startup grace period: how long the leases of this or an earlier cluster can outlast
     /// the member.
-    pub(crate) rest: Duration,
+    pub(crate) startup_grace: Duration,
     pub(crate) wire: WireVersion,
     pub(crate) schedules: Option<Schedules>,
     /// Results of runs that reached no view, by role. They exist only on disk, after the other
@@ -88,8 +88,8 @@ impl Snapshot {
 
     /// Returns the startup grace period: how long a new cluster must wait for the old leases to
     /// expire.
-    pub const fn rest(&self) -> Duration {
-        self.rest
+    pub const fn startup_grace(&self) -> Duration {
+        self.startup_grace
     }
 
     /// Whether it has schedules that were durable.
@@ -157,7 +157,7 @@ impl Snapshot {
                 .map(|it| (it.seeds, &it.seat, it.outlasts_list, it.is_durable, it.was_durable, &it.rows));
             (
                 &snapshot.timing,
-                snapshot.rest,
+                snapshot.startup_grace,
                 snapshot.wire,
                 schedules,
                 snapshot.last_lease.map(|it| it.cluster),
@@ -186,7 +186,7 @@ impl Snapshot {
         snapshot.schedules.iter_mut().for_each(|it| it.outlasts_list = mark);
         let updates = results.iter().filter_map(|bytes| v2::read_update(bytes));
         snapshot.results = updates.filter_map(|(role, update)| Some((role, update.entry?))).collect();
-        let is_plausible = snapshot.token <= Token::MAX && snapshot.rest <= MEMBER_TIMEOUT_MAX * 2;
+        let is_plausible = snapshot.token <= Token::MAX && snapshot.startup_grace <= MEMBER_TIMEOUT_MAX * 2;
         (is_plausible && snapshot.timing.validate().is_ok()).then_some(snapshot)
     }
 }
@@ -311,7 +311,7 @@ impl InheritedSnapshot {
         let inherited = self.snapshot.as_ref();
         // Until this member gets a lease, the previous cluster's leases may still be running.
         let still_binding = if self.has_acted { None } else { inherited };
-        let older_grace = still_binding.map_or_default(|snapshot| snapshot.rest);
+        let older_grace = still_binding.map_or_default(|snapshot| snapshot.startup_grace);
         let mut own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
         // The next cluster may start below a lift that few voters have stored. Its schedules must outrank these.
         //= docs/protocol.md#rp-24
@@ -324,7 +324,7 @@ impl InheritedSnapshot {
         let mut snapshot = Snapshot {
             token: view.token(),
             timing: view.timing().clone(),
-            rest: view.timing().removal_silence().max(older_grace),
+            startup_grace: view.timing().removal_silence().max(older_grace),
             // Until the grace period is over, members of an older version may still return.
             wire: still_binding
                 .map_or_else(|| view.wire_version(), |snapshot| snapshot.wire.min(view.wire_version())),

@@ -71,8 +71,9 @@ impl Stage {
         let config = Config { seeds, ..Config::new("test") };
         let node = Node::new(config, member(ME), Past::default(), 1, now).expect("a valid configuration");
         let mut stage = Self { node, view, now, sent: vec![0; members + 1] };
-        let rest = stage.view.timing().removal_silence();
-        let body = FrameBody::Install(Installation::Whole { view: Box::new(stage.view.clone()), rest });
+        let startup_grace = stage.view.timing().removal_silence();
+        let body =
+            FrameBody::Install(Installation::Whole { view: Box::new(stage.view.clone()), startup_grace });
         let frame = Frame { header: stage.header(1, 1), body };
         let input = Input::Frame { from: address(1), reply: ReplyHandle(1), received_at: now, frame };
         stage.node.step(now, input);

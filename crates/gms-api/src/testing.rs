@@ -152,7 +152,7 @@ pub fn alone() -> Status {
             answer: SeedAnswer::ThisProcess,
         }],
         outdated: Vec::new(),
-        rest_left: Duration::ZERO,
+        startup_grace_left: Duration::ZERO,
         lease: Some(Lease { number: 1, token: Token(1001), until: Timestamp::FAR_FUTURE }),
         connected_for: Timestamp::FAR_FUTURE.since(Timestamp::from_millis(1)),
         timing: Timing::default(),

@@ -120,8 +120,12 @@ fn frame_text(body: &FrameBody) -> String {
             let each = changes.iter().map(|d| format!("{}: {}", d.change.makes(), change_text(&d.change)));
             format!("Install {}", each.collect::<Vec<_>>().join(" | "))
         }
-        FrameBody::Install(Installation::Whole { view, rest }) => {
-            format!("Install whole view {} of {}, which rests for {rest:?}", view.id(), view.len())
+        FrameBody::Install(Installation::Whole { view, startup_grace }) => {
+            format!(
+                "Install whole view {} of {}, with a grace period of {startup_grace:?}",
+                view.id(),
+                view.len()
+            )
         }
         FrameBody::FindCoordinator { .. } | FrameBody::Coordinator(_) | FrameBody::Join { .. } => {
             String::from(body.name())

@@ -284,7 +284,7 @@ impl Truth {
         let knew = || informed().filter_map(|m| process(&m.member.id));
         let remembers = |voter: &Process| {
             let stored = voter.engine.setup().stored_snapshot.as_ref();
-            stored.is_some_and(|snapshot| snapshot.rest() >= before.timing().removal_silence())
+            stored.is_some_and(|snapshot| snapshot.startup_grace() >= before.timing().removal_silence())
                 || knew().any(|it| (it.host, it.born_at) == (voter.host, voter.born_at))
         };
         let founder = process(&view.coordinator().id).map(|it| it.engine.setup());

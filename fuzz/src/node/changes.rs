@@ -192,7 +192,7 @@ pub fn installation(stage: &mut Stage<'_>) -> Installation {
     if !is_whole {
         return Installation::Changes(changes);
     }
-    Installation::Whole { view: Box::new(whole(stage, view)), rest: any_span(stage) }
+    Installation::Whole { view: Box::new(whole(stage, view)), startup_grace: any_span(stage) }
 }
 
 /// A view as it arrives whole: as it is, with the node in it, or forged.
@@ -224,7 +224,7 @@ fn forged(view: &View, number: u64) -> View {
     let header_bytes = held.len() - 2;
     let mut bytes = encoded(FrameBody::Install(Installation::Whole {
         view: Box::new(view.clone()),
-        rest: Duration::ZERO,
+        startup_grace: Duration::ZERO,
     }));
     // After the header: the kind of the frame, the variant of the installation, the number.
     let at = header_bytes + 2;

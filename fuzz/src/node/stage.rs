@@ -158,9 +158,9 @@ impl<'a> Stage<'a> {
             timing.heartbeat_recipients = HeartbeatRecipients::All;
         }
         let view = self.first_view(&order, timing);
-        let rest = if options & 8 == 0 { Duration::ZERO } else { t };
+        let startup_grace = if options & 8 == 0 { Duration::ZERO } else { t };
         let header = proper(self, order[usize::from(mine == 0)]);
-        let body = FrameBody::Install(Installation::Whole { view: Box::new(view), rest });
+        let body = FrameBody::Install(Installation::Whole { view: Box::new(view), startup_grace });
         let reply = ReplyHandle(self.fresh());
         let from = cast::address_of(1);
         self.feed(Input::Frame { from, reply, received_at: self.now, frame: Frame { header, body } });

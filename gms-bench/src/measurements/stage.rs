@@ -70,7 +70,7 @@ impl Stage {
         let seed = stage.addresses[0];
         let body = FrameBody::Install(Installation::Whole {
             view: Box::new(stage.view.clone()),
-            rest: Duration::ZERO,
+            startup_grace: Duration::ZERO,
         });
         let frame = Frame { header: stage.heartbeat(0, 1).header, body };
         let input = Input::Frame { from: seed, reply: ReplyHandle(1), received_at: now, frame };

@@ -164,9 +164,9 @@ fn install(installation: &Installation, names: &Names) -> Value {
             }
             [] => json!({ "changes": 0 }),
         },
-        Installation::Whole { view, rest } => {
+        Installation::Whole { view, startup_grace } => {
             let members: Vec<_> = view.members().iter().map(|m| m.member.name.clone()).collect();
-            json!({ "makes": view.number(), "whole": true, "rest_ms": Millis::from(*rest), "members": members })
+            json!({ "makes": view.number(), "whole": true, "rest_ms": Millis::from(*startup_grace), "members": members })
         }
     }
 }

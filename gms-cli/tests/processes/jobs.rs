@@ -198,6 +198,6 @@ async fn nothing_is_running_during_the_grace_period() {
     let mut status = gms.status().await.unwrap();
     let state = |status: &_| gms_api::convert::roles(status, 0).roles[0].condition().to_owned();
     assert_eq!(state(&status), "running");
-    status.rest_left = Duration::from_secs(1);
+    status.startup_grace_left = Duration::from_secs(1);
     assert_eq!(state(&status), "starting");
 }

@@ -111,9 +111,17 @@ fn a_member_alone_founds_anew_at_its_new_address() {
     assert!(next.record().drains && next.record().id == id(1));
 }
 
-fn snapshot_with_grace(rest: Duration) -> Snapshot {
+fn snapshot_with_grace(startup_grace: Duration) -> Snapshot {
     let (timing, wire) = (Timing::default(), WireVersion::COMMON);
-    Snapshot { token: Token(1), timing, rest, wire, schedules: None, results: Vec::new(), last_lease: None }
+    Snapshot {
+        token: Token(1),
+        timing,
+        startup_grace,
+        wire,
+        schedules: None,
+        results: Vec::new(),
+        last_lease: None,
+    }
 }
 
 //= docs/protocol.md#st-7
@@ -127,7 +135,7 @@ fn a_stored_grace_period_stays_on_disk_until_it_is_over() {
         engine.handle(now, Input::Timeout);
         while let Some(output) = engine.poll_output(now) {
             if let Output::StoreSnapshot(snapshot) = output {
-                written.push((snapshot.rest(), now.since(NOW) >= long));
+                written.push((snapshot.startup_grace(), now.since(NOW) >= long));
             }
         }
         let elapsed = now.since(NOW);

@@ -129,7 +129,7 @@ pub struct Status {
     /// Names of the members that were started with another seed list than the cluster has.
     pub outdated: Vec<String>,
     /// The time left of the cluster's startup grace period.
-    pub rest_left: Duration,
+    pub startup_grace_left: Duration,
     /// The right to act for the cluster, if the member has it.
     pub lease: Option<Lease>,
     /// The time left of the lease, unless further messages renew it.

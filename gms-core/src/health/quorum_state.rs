@@ -188,7 +188,7 @@ impl QuorumState {
     /// Returns the earliest send time whose ack counts for a lease.
     //= docs/protocol.md#st-7
     fn may_act_from(&self, facts: &Facts) -> Timestamp {
-        planted!(OldAcksEndRest => return self.acks_count_from);
+        planted!(OldAcksEndGrace => return self.acks_count_from);
         facts.startup_grace_ends.max(self.acks_count_from)
     }
 

@@ -287,7 +287,7 @@ fn first_view(
 /// Returns the startup grace period, which must outlast all leases of older clusters.
 //= docs/protocol.md#st-7
 fn grace_period(timing: &Timing, leases_left: Duration) -> Duration {
-    planted!(NoRest => return Duration::ZERO);
+    planted!(NoStartupGrace => return Duration::ZERO);
     timing.removal_silence().max(leases_left)
 }
 

@@ -213,10 +213,13 @@ impl ViewTransfer {
     }
 }
 
-/// Packs the full view. `rest` is what remains of a new cluster's startup grace period, in which it
-/// gives no leases.
+/// Packs the full view. It comes with what remains of a new cluster's startup grace period, in
+/// which there are no leases.
 pub(super) fn whole_view(facts: &Facts, view: &View) -> Installation {
-    Installation::Whole { view: Box::new(view.clone()), rest: facts.startup_grace_ends.since(facts.now) }
+    Installation::Whole {
+        view: Box::new(view.clone()),
+        startup_grace: facts.startup_grace_ends.since(facts.now),
+    }
 }
 
 /// Whether a majority of the voters is known to have the installed view or a newer one.

@@ -87,6 +87,6 @@ pub enum Installation {
         /// The view.
         view: Box<View>,
         /// What remains of the cluster's startup grace period, in which no member may act.
-        rest: Duration,
+        startup_grace: Duration,
     },
 }

@@ -574,7 +574,7 @@ impl InView {
             seeds: seeds.collect(),
             outdated: outdated.map(|m| m.name.clone()).collect(),
             quorum,
-            rest_left: self.facts.startup_grace_ends.since(now),
+            startup_grace_left: self.facts.startup_grace_ends.since(now),
             lease: if self.facts.is_members_only { None } else { lease },
             connected_for: lease.map_or(std::time::Duration::ZERO, |lease| lease.until.since(now)),
             timing: self.facts.timing().clone(),

@@ -110,8 +110,10 @@ impl Node {
             FrameBody::Join { cluster_name, member, timing, .. } => {
                 joining.handle_join(self.now, (&cluster_name, &member), &timing, &mut self.out);
             }
-            FrameBody::Install(Installation::Whole { view, rest }) if joining.accepts(self.now, &view) => {
-                self.enter(FirstView { view: *view, grace_period: rest });
+            FrameBody::Install(Installation::Whole { view, startup_grace })
+                if joining.accepts(self.now, &view) =>
+            {
+                self.enter(FirstView { view: *view, grace_period: startup_grace });
             }
             _ => {}
         }

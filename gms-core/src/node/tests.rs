@@ -46,8 +46,8 @@ fn joiner(me: u8, config: &mut Config) -> Node {
 }
 
 fn whole(view: &View) -> FrameBody {
-    let rest = view.timing().removal_silence();
-    FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), rest })
+    let startup_grace = view.timing().removal_silence();
+    FrameBody::Install(Installation::Whole { view: Box::new(view.clone()), startup_grace })
 }
 
 fn install(change: Change) -> FrameBody {

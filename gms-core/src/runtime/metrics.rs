@@ -179,7 +179,7 @@ impl List {
         self.one(
             "gms_rest_left_seconds",
             "Time until members of a new cluster may act.",
-            status.rest_left.as_secs_f64(),
+            status.startup_grace_left.as_secs_f64(),
         );
         self.one("gms_roles_owned", "Roles that the member has.", count(owned));
         if status.members.len() <= CONTACTS_VIEW_MAX {

@@ -94,7 +94,7 @@ fn add_candidates(view: &View, role: &mut Role) {
 }
 
 fn row(status: &Status, view: &View, failover: &Failover<'_>, name: &str, now_ms: u64) -> Role {
-    let (is_stale, in_grace_period) = (status.is_stale(), !status.rest_left.is_zero());
+    let (is_stale, in_grace_period) = (status.is_stale(), !status.startup_grace_left.is_zero());
     let role = view.role(name);
     let group = view.group_of(name);
     let named = role.and_then(|role| view.member(&role.member()?));

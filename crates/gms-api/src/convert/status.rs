@@ -64,7 +64,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
             reachable: quorum.seeds_reachable,
             may_lose: Failover::of(status, warnings).spare_hosts(),
         },
-        rest_left_ms: whole_millis(status.rest_left),
+        rest_left_ms: whole_millis(status.startup_grace_left),
         rejoin_in_ms: None,
         connected_for_ms: match status.lease {
             // Nothing ends the lease of a member that is a majority by itself.

@@ -215,7 +215,7 @@ fn clusters_need_their_assumptions() {
 #[ignore = "takes long: it searches many states"]
 fn faults_planted_in_the_machines_of_clusters_are_found() {
     use crate::planted::Planted;
-    breaks("clusters, NoRest", Setting { planted: &[Planted::NoRest], ..three() }, ONE_ACTS);
+    breaks("clusters, NoStartupGrace", Setting { planted: &[Planted::NoStartupGrace], ..three() }, ONE_ACTS);
     let without_clock = Setting { planted: &[Planted::EpochWithoutClock], ..three() };
     breaks("clusters, EpochWithoutClock", without_clock, GROWS);
     let stays = Setting { planted: &[Planted::NeverLetsGo], ..three() };

@@ -126,7 +126,7 @@ impl Reunions {
         }
         let until = facts.now + facts.timing().member_timeout * FRESH_FOR;
         match body {
-            FrameBody::Install(Installation::Whole { view, rest }) => {
+            FrameBody::Install(Installation::Whole { view, startup_grace }) => {
                 if view.cluster_name() == facts.view.cluster_name()
                     && view.is_plausible()
                     && view.token() <= FOREIGN_MAX
@@ -134,7 +134,8 @@ impl Reunions {
                     && other.shown.as_ref().is_none_or(|known| known.view.id() <= view.id())
                 {
                     other.coordinator = view.coordinator().endpoint;
-                    other.shown = Some(Shown { view: View::clone(view), until, acts: rest.is_zero() });
+                    other.shown =
+                        Some(Shown { view: View::clone(view), until, acts: startup_grace.is_zero() });
                 }
             }
             FrameBody::ViewRequest { .. } => {

@@ -262,7 +262,8 @@ fn a_view_of_ten_thousand_fits_a_frame() {
     let body = FrameBody::RequestAccept { ballot: Ballot { round: 0, place: 0 }, change };
     let frame = Frame { header: header(), body };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
-    let whole = Installation::Whole { view: Box::new(large_view(100, 5, 2)), rest: Duration::from_secs(1) };
+    let whole =
+        Installation::Whole { view: Box::new(large_view(100, 5, 2)), startup_grace: Duration::from_secs(1) };
     let frame = Frame { header: header(), body: FrameBody::Install(whole) };
     assert_eq!(decode_frame(&encoded_frame(&frame)), Ok(frame));
 }

@@ -29,7 +29,7 @@ fn a_lone_founder_acts_after_the_grace_period() {
     node.set_unix_time(at(1_000), 5_000_000);
     let began = events(run(&mut node, 2_249));
     assert_eq!(began, lines([(1_000, "joined"), (1_000, "view 1")]));
-    assert_eq!((node.lease(), node.status(at(2_249)).rest_left), (None, Duration::from_millis(1)));
+    assert_eq!((node.lease(), node.status(at(2_249)).startup_grace_left), (None, Duration::from_millis(1)));
     assert_eq!(events(run(&mut node, 60_000)), lines([(2_250, "LeaseStarted { token: Token(5000001) }")]));
     let lease = node.lease().expect("it may act");
     assert_eq!((lease.token, lease.until), (Token(5_000_001), Timestamp::FAR_FUTURE));
@@ -63,7 +63,7 @@ fn a_lease_needs_an_ack_after_the_grace_period() {
     let to_m0 = pick!((_, Output::Send { to, datagram }) if to == addr(0) => datagram.header.number);
     let last = run(&mut node, 1_800).into_iter().filter_map(to_m0).max().expect("it sends heartbeats");
     run(&mut node, 1_900);
-    // Sent at 1.8 s, and the rest ends at 2.25 s.
+    // Sent at 1.8 s, and the startup grace period ends at 2.25 s.
     node.step(at(1_900), ack_of(&view, 1_900, 2, last));
     assert_eq!(events(run(&mut node, 2_249)), []);
     let asks = |(when, output): &(Timestamp, Output)| match output {

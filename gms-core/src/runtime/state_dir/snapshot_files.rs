@@ -181,7 +181,7 @@ mod tests {
         let (token, timing, wire) = (Token(token), Timing::default(), WireVersion::COMMON);
         Snapshot {
             token,
-            rest: timing.removal_silence(),
+            startup_grace: timing.removal_silence(),
             timing,
             wire,
             schedules: None,

@@ -186,7 +186,7 @@ async fn a_reader_that_never_reads_holds_nobody() {
         assert_eq!(timeout(LONG, member.gms.leave()).await, Ok(StopReason::Left));
     }
     let status = m0.gms.status().await.expect("its loop runs");
-    // On a slow machine, the rest after the founding is over by now.
+    // On a slow machine, the startup grace period is over by now.
     assert!(matches!(status.state, State::Resting | State::Member), "{:?}", status.state);
     assert_matches!(m0.events.next().await, Some(Event::Lagged(missed)) if missed >= 5);
 }

@@ -199,11 +199,11 @@ pub(crate) static CASES: &[Case] = &[
     case(&[RemovalVotesOutliveBase], of!(views_change_while_votes_come), 12, "fences count in their base"),
     case(&[OneLookIsEnough], CLOSED, 8, "a closed port removes nobody"),
     case(&[StoppedClockUnnoticed], of!(a_machine_is_moved), 8, ISOLATED),
-    // Replacing a cluster or its leader. A new cluster first waits (rests) until old leases end.
+    // Replacing a cluster or its leader. A new cluster first waits until old leases end.
     case(&[NeverLetsGo], of!(a_majority_restarts), 8, PROGRESS),
-    case(&[NoRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
-    case(&[JoinersDontRest], of!(a_majority_restarts_apart), 8, ONE_ACTS),
-    case(&[OldAcksEndRest], of!(founded_twice_within_a_rest), 24, TOKENS),
+    case(&[NoStartupGrace], of!(a_majority_restarts_apart), 8, ONE_ACTS),
+    case(&[JoinersSkipGrace], of!(a_majority_restarts_apart), 8, ONE_ACTS),
+    case(&[OldAcksEndGrace], of!(founded_twice_within_a_grace_period), 24, TOKENS),
     case(&[IdleCoordinatorStays], IDLE, 8, "an idle coordinator is succeeded"),
     case(&[EpochWithoutClock], of!(a_majority_restarts), 8, TOKENS),
     case(&[KnownTokensForgotten], of!(clocks_go_back), 8, TOKENS),

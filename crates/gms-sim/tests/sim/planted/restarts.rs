@@ -1,8 +1,8 @@
 //! Scenarios that expose deliberate bugs in the rules for restarts, leases and fencing tokens.
 //!
-//! When most *seeds* (voting members) restart, they *found* (bootstrap) a new cluster. It must
-//! *rest* for 1.25 T without granting leases, so that the old ones expire, and its tokens must be
-//! larger. `cases.rs` pairs each scenario with its bug.
+//! When most *seeds* (voting members) restart, they *found* (bootstrap) a new cluster. It must wait
+//! for 1.25 T without granting leases, so that the old ones expire, and its tokens must be larger.
+//! `cases.rs` pairs each scenario with its bug.
 //!
 //! The seeds are m0 to m2, on hosts 0 to 2, while `seed` is a random seed. Faults are timed in
 //! milliseconds, and the member timeout T is one second.
@@ -48,8 +48,9 @@ pub(crate) fn clocks_go_back(seed: u64) -> Scenario {
 }
 
 /// A cluster is founded twice within 1.25 T, the second time by a clock that is behind. m0, m3 and
-/// m4 are cut off from the second founders, and still have their acks from the first rest.
-pub(crate) fn founded_twice_within_a_rest(seed: u64) -> Scenario {
+/// m4 are cut off from the second founders, and still have their acks from the first startup grace
+/// period.
+pub(crate) fn founded_twice_within_a_grace_period(seed: u64) -> Scenario {
     let mut rng = Rng::with_seed(seed);
     let jump = |host, seconds| at(0, Fault::JumpWallClock { host, seconds });
     let again = 2_400 + rng.u64(0..500);

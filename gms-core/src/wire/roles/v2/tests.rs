@@ -14,7 +14,7 @@ use crate::wire::extension::STORED_STAMP;
 
 /// The view as a joiner gets it.
 fn sent(view: &View) -> View {
-    let whole = Installation::Whole { view: Box::new(view.clone()), rest: Duration::ZERO };
+    let whole = Installation::Whole { view: Box::new(view.clone()), startup_grace: Duration::ZERO };
     let bytes = encoded_frame(&Frame { header: Header::default(), body: FrameBody::Install(whole) });
     match decode_frame(&bytes).unwrap().body {
         FrameBody::Install(Installation::Whole { view, .. }) if view.is_plausible() => *view,
