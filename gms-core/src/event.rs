@@ -138,7 +138,8 @@ pub enum StopReason {
     Excluded,
     /// The member abandoned its view by itself, for example because too many of the view's seeds
     /// have restarted, or because the seeds have formed another cluster.
-    LetGo,
+    #[strum(serialize = "let_go")]
+    Abandoned,
     /// The member was told to stop at once, or its own loop died.
     Aborted,
     /// The transport failed with this message.

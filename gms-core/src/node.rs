@@ -393,7 +393,7 @@ impl Node {
 
     /// Ends this incarnation, because the process has got another state directory.
     #[cfg(feature = "runtime")]
-    pub(crate) fn let_go(&mut self, now: Timestamp) {
+    pub(crate) fn abandon_incarnation(&mut self, now: Timestamp) {
         self.start_step(now);
         if !self.is_stopped() {
             self.abandon_view();
@@ -412,7 +412,7 @@ impl Node {
         self.outputs
             .extend(view.map(|view| Output::Event(Event::Excluded { view, cause: ExclusionCause::Unknown })));
         self.end(if view.is_some() { State::Excluded } else { State::Joining });
-        self.outputs.push_back(Output::Ended(StopReason::LetGo));
+        self.outputs.push_back(Output::Ended(StopReason::Abandoned));
     }
 
     /// Whether the next incarnation would know that the list of voters has worked.
@@ -501,7 +501,7 @@ impl Node {
                     End::Stop(reason) => self.stop(reason, State::Leaving),
                     End::Excluded(view, cause) => {
                         let reason =
-                            if cause.is_own_choice() { StopReason::LetGo } else { StopReason::Excluded };
+                            if cause.is_own_choice() { StopReason::Abandoned } else { StopReason::Excluded };
                         self.removed_from = Some((Arc::clone(&member.facts.view), member.facts.isolated));
                         // First of all the application stops acting.
                         self.end_lease();

@@ -150,7 +150,7 @@ faults! {
     /// st-5: a seed's response counts as fresh from its arrival, not from when it was requested.
     HeardIsAnswered,
     /// st-6: a member never gives its view up.
-    NeverLetsGo,
+    NeverAbandons,
     /// st-7: members act at once in a new cluster.
     NoStartupGrace,
     /// st-7: a joiner ignores the startup grace period.

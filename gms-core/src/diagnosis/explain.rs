@@ -65,7 +65,7 @@ impl fmt::Display for StopReason {
                  as failed; a longer leave timeout waits longer"
             }
             Self::JoinFailed(failure) => return failure.fmt(f),
-            Self::Excluded | Self::LetGo => {
+            Self::Excluded | Self::Abandoned => {
                 "excluded from the cluster, and told not to join again: start it again, or let it rejoin"
             }
             Self::Aborted => "stopped at once, without leaving: the others find this member gone",

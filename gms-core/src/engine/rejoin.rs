@@ -182,7 +182,7 @@ impl RejoinBackoff {
             StopReason::Excluded if rejoin => Some(self.excluded(now, timing, rng)),
             // The process abandoned a defunct view by itself, which is no flap. It returns at once,
             // because the others may need it to bootstrap a new cluster.
-            StopReason::LetGo if rejoin || !self.is_in => {
+            StopReason::Abandoned if rejoin || !self.is_in => {
                 self.is_out |= std::mem::take(&mut self.is_in);
                 Some(Duration::ZERO)
             }

@@ -21,8 +21,8 @@ pub(crate) struct Stored {
 
 impl Engine {
     /// Ends this incarnation without leaving, unless it has ended.
-    pub(crate) fn let_go(&mut self, now: Timestamp) {
-        self.node.let_go(now);
+    pub(crate) fn abandon_incarnation(&mut self, now: Timestamp) {
+        self.node.abandon_incarnation(now);
     }
 
     /// Like [`Engine::rejoin`], but with `stored` in place of what the member has stored so far.

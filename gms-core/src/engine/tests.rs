@@ -90,7 +90,7 @@ fn a_leaving_member_does_not_come_back() {
 fn a_member_can_leave_between_two_incarnations() {
     let mut engine = joiner(true);
     outputs_of(&mut engine, Input::AddressChanged(Endpoint::single(addr(8))));
-    assert_eq!(wait_after(&mut engine, StopReason::LetGo), Some(Duration::ZERO));
+    assert_eq!(wait_after(&mut engine, StopReason::Abandoned), Some(Duration::ZERO));
     assert_eq!(outputs_of(&mut engine, Input::Command(Command::Leave)), [Output::Stopped(StopReason::Left)]);
     assert!(!engine.is_rejoin_due(NOW));
 }
@@ -103,8 +103,8 @@ fn a_member_alone_founds_anew_at_its_new_address() {
     outputs_of(&mut first, Input::Command(Command::Drain(true)));
     let outputs = outputs_of(&mut first, Input::AddressChanged(Endpoint::single(addr(1))));
     assert_eq!(outputs[0], Output::Event(Event::AddressChanged { from: addr(0), to: addr(1) }));
-    assert_eq!(outputs.last(), Some(&Output::Ended(StopReason::LetGo)));
-    wait_after(&mut first, StopReason::LetGo);
+    assert_eq!(outputs.last(), Some(&Output::Ended(StopReason::Abandoned)));
+    wait_after(&mut first, StopReason::Abandoned);
     let next = first.rejoin(NOW, id(1), 0).unwrap();
     assert_eq!(next.node().seeds().names(), [SeedName::of_address(addr(1)).unwrap()]);
     assert!(next.record().name == first.record().name && next.record().name.starts_with("member-"));

@@ -34,7 +34,7 @@ pub(crate) fn reason(
     has_joined: bool,
     alone_for: Duration,
 ) -> Option<ExclusionCause> {
-    planted!(NeverLetsGo => return None);
+    planted!(NeverAbandons => return None);
     let (view, timing) = (&facts.view, facts.timing());
     if has_lost_its_name(facts, seeds) {
         return Some(ExclusionCause::SeatTaken);
@@ -78,7 +78,7 @@ pub(crate) fn reason(
 /// This happens when a voter's streams fail. It can't vote, yet its datagrams keep leases alive.
 //= docs/protocol.md#st-6
 pub(crate) fn is_wedged(facts: &Facts, seeds: &SeedTable, silent_voters: &[MemberId]) -> bool {
-    planted!(NeverLetsGo => return false);
+    planted!(NeverAbandons => return false);
     let view = &facts.view;
     let occupants = seeds.occupants(facts.now, facts.timing());
     let free: Vec<_> =

@@ -195,7 +195,7 @@ fn a_restart_of_the_seeds_is_no_removal() {
         }
     }
     let excluded = Event::Excluded { view: view.id(), cause: ExclusionCause::MajorityRestarted };
-    let end = [Output::Event(excluded), Output::Ended(StopReason::LetGo)];
+    let end = [Output::Event(excluded), Output::Ended(StopReason::Abandoned)];
     assert!(outputs.ends_with(&end), "{outputs:?}");
 }
 

@@ -416,7 +416,7 @@ fn end(reason: &StopReason, own_key: &OwnKey) -> Result<Code, Failure> {
     let code = match reason {
         StopReason::Left => return Ok(Code::Success),
         StopReason::JoinFailed(_) | StopReason::SharedSeedName(_) => Code::NotJoined,
-        StopReason::Excluded | StopReason::LetGo => Code::Excluded,
+        StopReason::Excluded | StopReason::Abandoned => Code::Excluded,
         _ => Code::Fault,
     };
     let mut sentence = reason.to_string();

@@ -56,16 +56,17 @@ fn ids_in_use_are_drawn_anew_ever_later() {
 }
 
 #[test]
-fn whoever_let_go_comes_back_at_once() {
+fn abandoning_a_view_needs_no_backoff() {
     let (mut backoff, mut rng) = (RejoinBackoff::new(), Rng::with_seed(5));
     let (now, timing) = (Timestamp::from_millis(1_000), Timing::default());
-    let mut let_go = |rejoin| backoff.after(now, &StopReason::LetGo, (rejoin, false), &timing, &mut rng);
-    assert_eq!(let_go(false), Some(Duration::ZERO), "its application never knew that it was in");
+    let mut abandon_incarnation =
+        |rejoin| backoff.after(now, &StopReason::Abandoned, (rejoin, false), &timing, &mut rng);
+    assert_eq!(abandon_incarnation(false), Some(Duration::ZERO), "its application never knew that it was in");
     assert!(!backoff.is_out());
     backoff.joined(now);
-    assert_eq!(backoff.after(now, &StopReason::LetGo, (false, false), &timing, &mut rng), None);
+    assert_eq!(backoff.after(now, &StopReason::Abandoned, (false, false), &timing, &mut rng), None);
     assert_eq!(
-        backoff.after(now, &StopReason::LetGo, (true, false), &timing, &mut rng),
+        backoff.after(now, &StopReason::Abandoned, (true, false), &timing, &mut rng),
         Some(Duration::ZERO)
     );
     assert!(backoff.is_out());
@@ -99,7 +100,7 @@ fn a_seed_is_back_soon_however_often_it_left() {
 //= docs/protocol.md#vw-24
 #[test]
 fn only_removals_count_as_flaps() {
-    use StopReason::{Excluded, LetGo};
+    use StopReason::{Abandoned, Excluded};
     let last_wait = |ends: &[StopReason]| {
         let (mut backoff, mut rng, mut wait) = (RejoinBackoff::new(), Rng::with_seed(7), None);
         for end in ends {
@@ -108,8 +109,8 @@ fn only_removals_count_as_flaps() {
         }
         wait.unwrap()
     };
-    assert!(last_wait(&[LetGo, Excluded]) < T);
-    assert!(last_wait(&[LetGo, LetGo, Excluded]) < T);
-    assert!((T * 6..=T * 12).contains(&last_wait(&[LetGo, Excluded, Excluded])));
-    assert!((T * 6..=T * 12).contains(&last_wait(&[Excluded, LetGo, Excluded])));
+    assert!(last_wait(&[Abandoned, Excluded]) < T);
+    assert!(last_wait(&[Abandoned, Abandoned, Excluded]) < T);
+    assert!((T * 6..=T * 12).contains(&last_wait(&[Abandoned, Excluded, Excluded])));
+    assert!((T * 6..=T * 12).contains(&last_wait(&[Excluded, Abandoned, Excluded])));
 }

@@ -257,7 +257,7 @@ fn a_process_that_died_meanwhile_is_left_out() {
     assert_eq!((view.len(), view.contains(&id(1))), (2, false), "another process is at its seat now");
 }
 
-/// Members of a cluster with T = 60 s let go, and its seeds start again with T = 1 s.
+/// Members of a cluster with T = 60 s abandon their view, and its seeds start again with T = 1 s.
 #[test]
 //= docs/protocol.md#st-7
 fn a_new_cluster_outwaits_every_old_lease() {

@@ -242,7 +242,7 @@ fn a_late_answer_is_no_wrong_clock() {
     assert_eq!([57_000, 60_000, 63_000, 66_000].map(reported), [true, false, false, true]);
 }
 
-/// Members that let go know the list of their cluster; a near one of the command line is older.
+/// Members that abandon their view know the list of their cluster; a near one of the command line is older.
 #[test]
 //= docs/protocol.md#st-1
 fn the_next_incarnation_keeps_the_newer_list() {

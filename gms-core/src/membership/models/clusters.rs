@@ -148,7 +148,10 @@ fn two_clusters_never_act_at_the_same_time() {
         holds("clusters, all begin free", Setting { first_cluster: None, ..three() });
         let timeouts = Timeouts { member: 2, removal: 3 };
         holds("clusters, T of 2 ticks", Setting { timeouts, first_cluster: Some(timeouts), ..three() });
-        holds("clusters, members let go at any time", Setting { abandons_freely: true, ..three() });
+        holds(
+            "clusters, members abandon their view at any time",
+            Setting { abandons_freely: true, ..three() },
+        );
         holds("clusters, clocks a tick apart", Setting { behind: [0, 1, 1], ..three() });
         holds("clusters, T was longer before", longer_before());
     }
@@ -159,7 +162,11 @@ fn two_clusters_never_act_at_the_same_time() {
 #[ignore = "takes long: it searches many states"]
 fn a_cluster_recovers_from_every_state() {
     assert_eq!(stuck("recovery", &three(), false), None);
-    let way = stuck("recovery, nobody lets go", &Setting { flaw: Flaw::NeverLetsGo, ..three() }, false);
+    let way = stuck(
+        "recovery, no member abandons its view",
+        &Setting { flaw: Flaw::NeverAbandons, ..three() },
+        false,
+    );
     assert!(way.is_some(), "members of a dead view stay in it");
     if is_full() {
         let joins = Setting { joins: Joins::AtOnce, restarts: Some(1), ..three() };
@@ -218,6 +225,6 @@ fn faults_planted_in_the_machines_of_clusters_are_found() {
     breaks("clusters, NoStartupGrace", Setting { planted: &[Planted::NoStartupGrace], ..three() }, ONE_ACTS);
     let without_clock = Setting { planted: &[Planted::EpochWithoutClock], ..three() };
     breaks("clusters, EpochWithoutClock", without_clock, GROWS);
-    let stays = Setting { planted: &[Planted::NeverLetsGo], ..three() };
+    let stays = Setting { planted: &[Planted::NeverAbandons], ..three() };
     assert!(stuck("recovery, NeverLetsGo", &stays, false).is_some());
 }

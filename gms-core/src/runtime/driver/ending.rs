@@ -109,7 +109,7 @@ impl Drop for Driver {
 
 const fn final_state(reason: &StopReason) -> State {
     match reason {
-        StopReason::Excluded | StopReason::LetGo => State::Excluded,
+        StopReason::Excluded | StopReason::Abandoned => State::Excluded,
         _ => State::Leaving,
     }
 }

@@ -37,7 +37,7 @@ impl Driver {
         // A leaver's next process reads the directory anyway.
         if !self.engine.is_leaving() {
             self.restart = Some(Restart { at: now + WAIT_FOR_PEERS, stored, voters });
-            self.engine.let_go(now);
+            self.engine.abandon_incarnation(now);
         }
     }
 

@@ -200,7 +200,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[OneLookIsEnough], CLOSED, 8, "a closed port removes nobody"),
     case(&[StoppedClockUnnoticed], of!(a_machine_is_moved), 8, ISOLATED),
     // Replacing a cluster or its leader. A new cluster first waits until old leases end.
-    case(&[NeverLetsGo], of!(a_majority_restarts), 8, PROGRESS),
+    case(&[NeverAbandons], of!(a_majority_restarts), 8, PROGRESS),
     case(&[NoStartupGrace], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[JoinersSkipGrace], of!(a_majority_restarts_apart), 8, ONE_ACTS),
     case(&[OldAcksEndGrace], of!(founded_twice_within_a_grace_period), 24, TOKENS),

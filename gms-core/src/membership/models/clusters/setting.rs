@@ -22,7 +22,7 @@ pub(super) enum Flaw {
     /// Acks of datagrams sent during a new cluster's startup grace period count towards a lease.
     OldAcksEndGracePeriod,
     /// A member never gives its view up.
-    NeverLetsGo,
+    NeverAbandons,
 }
 
 /// Whether a cluster lets in processes that restarted.

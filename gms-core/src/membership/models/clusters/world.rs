@@ -181,7 +181,7 @@ impl World {
     pub(super) fn ask(&mut self, setting: &Setting, who: usize, answering: Hosts) -> bool {
         let now = at(self.tick);
         let process = &self.processes[who];
-        if setting.flaw == Flaw::NeverLetsGo {
+        if setting.flaw == Flaw::NeverAbandons {
             return false;
         }
         let Some(member) = &process.member else { return false };

@@ -61,7 +61,7 @@ impl Driver {
     }
 
     /// Lets the member retry a join that was rejected while its address was outdated. It does so by
-    /// changing the reason to `LetGo`, which means that the member gave up by its own choice.
+    /// changing the reason to `Abandoned`, which means that the member gave up by its own choice.
     ///
     /// For example, hosts that start before their network all advertise loopback. One may ask
     /// another to join before the periodic check has corrected their addresses.
@@ -74,11 +74,11 @@ impl Driver {
         // This iteration's check ran before the rejection was reported, and may have changed the
         // address.
         if is_refused && self.engine.has_moved() {
-            return StopReason::LetGo;
+            return StopReason::Abandoned;
         }
         if is_refused && let Some(endpoint) = self.better_endpoint(now) {
             self.move_to(now, endpoint);
-            return StopReason::LetGo;
+            return StopReason::Abandoned;
         }
         reason
     }
