@@ -318,14 +318,14 @@ fn role_command(stage: &mut Stage<'_>) -> Command {
     let role = role(stage);
     let any = Token(stage.draw.wide());
     let turn = stage.node().turn(&role).unwrap_or(any);
-    let wish = match stage.draw.below(6) {
+    let request = match stage.draw.below(6) {
         0 | 1 => RoleCommand::Take,
         2 => RoleCommand::TakeShards(4),
         3 => RoleCommand::GiveUp(turn),
         4 => RoleCommand::Quit,
         _ => return Command::MoveRole { role, to: stage.id() },
     };
-    Command::Role { role, wish }
+    Command::Role { role, command: request }
 }
 
 /// One of a few roles.

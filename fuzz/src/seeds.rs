@@ -189,7 +189,8 @@ fn stories_of_records() -> [(String, Vec<u8>); 3] {
         &[PROCESS, 3, 4, 0],
         &settled,
     ];
-    // The base, the wire versions, the checksum, a patch that copies so many bytes of the wishes, and no extensions.
+    // The base, the wire versions, the checksum, a patch that copies so many bytes of the requests, and no
+    // extensions.
     let delta = |n, base, length| {
         update(n, &[&[RAW, 9, 16, base, 1, 4], b"\x2d\x3a\xde\xdf\xf1\x1b\x61\xf1", &[1, 0, 0, length, 0]])
     };

@@ -396,7 +396,7 @@ pub enum Command {
         /// The name of the role.
         role: String,
         /// The request.
-        wish: RoleCommand,
+        command: RoleCommand,
     },
 }
 

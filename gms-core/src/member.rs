@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::roles::request::RoleWish;
+use crate::model::roles::request::RoleRequest;
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
 use crate::seeds::{SeedName, SeedsTag};
@@ -95,7 +95,7 @@ pub struct Member {
     pub drains: bool,
     /// The roles that the member wants, at most
     /// [`MEMBER_ROLES_MAX`](crate::roles::MEMBER_ROLES_MAX).
-    pub roles: Vec<RoleWish>,
+    pub roles: Vec<RoleRequest>,
     /// A counter that grows with each change of the record, so that a delayed update is ignored.
     pub version: u32,
     /// The build that it runs, at most [`BUILD_BYTES_MAX`] bytes.

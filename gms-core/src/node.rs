@@ -334,7 +334,7 @@ impl Node {
         self.show_to_roster(&input);
         match (input, &mut self.phase) {
             // Role requests pass to the next incarnation, so record them in every phase.
-            (Input::Command(Command::Role { role, wish }), _) => self.handle_role_command(&role, wish),
+            (Input::Command(Command::Role { role, command }), _) => self.handle_role_command(&role, command),
             (_, Phase::Stopped(..)) => {}
             (Input::AddressChanged(_), _) => self.abandon_view(),
             (Input::Timeout, Phase::InView(_)) => self.handle_timeout_in_view(),

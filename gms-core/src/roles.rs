@@ -42,7 +42,9 @@ pub use crate::model::roles::job::{
 pub use crate::model::roles::label::label;
 pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, SCHEDULE_BYTES_MAX};
 pub use crate::model::roles::refusals::{MoveRefusal, ScheduleConflict};
-pub use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLES_MAX, RoleWish, ShardsWish, WISHES_MAX};
+pub use crate::model::roles::request::{
+    MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, ROLES_MAX, RoleRequest, ShardsRequest,
+};
 pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
 pub use crate::wire::roles::words::{Mistake, RUNS_AS};

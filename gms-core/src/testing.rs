@@ -26,7 +26,7 @@ pub(crate) use crate::io::{Destination, Output};
 pub(crate) use crate::member::{ClusterId, Endpoint, Member, MemberId};
 pub(crate) use crate::message::*;
 pub(crate) use crate::model::token::Token;
-pub(crate) use crate::roles::{Owner, RoleChange, RoleWish};
+pub(crate) use crate::roles::{Owner, RoleChange, RoleRequest};
 pub(crate) use crate::seeds::{SEEDS_MAX, SeedList, SeedName};
 pub(crate) use crate::time::{Timestamp, WallClock};
 pub(crate) use crate::view::{Change, Crashed, DigestTag, Expelled, Founding, View, ViewId};

@@ -9,7 +9,7 @@ use gms_core::evidence::{Accusation, Evidence, Finding, ProbeOutcome, Reason, Ve
 use gms_core::member::{Member, MemberId};
 use gms_core::protocol::codec;
 use gms_core::protocol::message::{Decided, Frame, FrameBody, Header, Installation};
-use gms_core::roles::{Owner, RoleChange, RoleWish, ShardsWish};
+use gms_core::roles::{Owner, RoleChange, RoleRequest, ShardsRequest};
 use gms_core::view::{Change, Crashed, Expelled, View, ViewId};
 
 use super::cast;
@@ -103,9 +103,9 @@ pub fn record(stage: &mut Stage<'_>) -> Member {
         9 => {
             let (role, done) = (super::role(stage), Token(stage.draw.wide()));
             let shard = stage.draw.number(3) as u16;
-            let shards = ShardsWish { count: 4, given_up: vec![shard], busy: vec![shard / 2] };
+            let shards = ShardsRequest { count: 4, given_up: vec![shard], busy: vec![shard / 2] };
             let shards = stage.draw.one_in(2).then_some(shards);
-            member.roles = vec![RoleWish { role, done, shards }; stage.draw.below(66)];
+            member.roles = vec![RoleRequest { role, done, shards }; stage.draw.below(66)];
         }
         10 => member.drains = true,
         11 | 13 => member.seat = Some(super::any_seed(stage)),
@@ -135,8 +135,8 @@ fn any_bytes(stage: &mut Stage<'_>) -> Vec<u8> {
 
 /// Gives a record a role request with flags, and notes that are whole in form and of any content.
 fn with_notes(stage: &mut Stage<'_>, member: &mut Member) {
-    let shards = stage.draw.one_in(4).then(|| ShardsWish { count: 4, ..ShardsWish::default() });
-    member.roles = vec![RoleWish { role: super::role(stage), done: Token::NONE, shards }];
+    let shards = stage.draw.one_in(4).then(|| ShardsRequest { count: 4, ..ShardsRequest::default() });
+    member.roles = vec![RoleRequest { role: super::role(stage), done: Token::NONE, shards }];
     let mut bytes = vec![stage.draw.byte()];
     for _ in 0..stage.draw.below(4) {
         let (number, mut value) = (stage.draw.byte() % 5, any_bytes(stage));

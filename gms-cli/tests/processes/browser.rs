@@ -47,8 +47,9 @@ impl Browser {
         if rustix::process::geteuid().is_root() {
             args.push("--no-sandbox");
         }
-        let wish = json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": { "args": args } } } });
-        let opened = browser.ask("POST /session", &wish);
+        let request =
+            json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": { "args": args } } } });
+        let opened = browser.ask("POST /session", &request);
         browser.window = format!("/session/{}", opened["sessionId"].as_str().unwrap());
         browser
     }

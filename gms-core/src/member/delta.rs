@@ -1,9 +1,8 @@
 //! Encodes a member's record as a delta against an earlier version.
 //!
 //! A record is a member's entry in the view. It may list thousands of requests for jobs and locks
-//! (`roles`, or `wishes` once encoded), and each use of a lock changes it. A delta carries byte
-//! patches for those requests and for the record's extensions (numbered byte strings), and a
-//! checksum of the result.
+//! (`roles`), and each use of a lock changes it. A delta carries byte patches for those requests
+//! and for the record's extensions (numbered byte strings), and a checksum of the result.
 //!
 //! The released message types can't gain variants. So a delta travels as a [`Member`] with no
 //! roles, an empty range of wire versions as a marker, and one extension that holds the patches.
@@ -30,8 +29,8 @@ pub(crate) struct Shortened {
 impl Member {
     /// Returns this record as a delta against `base`, if that is shorter.
     pub(crate) fn delta_of(&self, base: &Self) -> Option<Shortened> {
-        let wishes = value_bytes(&self.roles);
-        let whole_bytes = wishes.len() + self.extension_bytes();
+        let roles = value_bytes(&self.roles);
+        let whole_bytes = roles.len() + self.extension_bytes();
         if whole_bytes <= WHOLE_BYTES_MAX {
             return None;
         }
@@ -39,8 +38,8 @@ impl Member {
         let delta = value_bytes(&Delta {
             base: base.version,
             wire: self.wire,
-            checksum: v4::checksum(&wishes, &self.extensions),
-            wishes: Patch::between(&value_bytes(&base.roles), &wishes),
+            checksum: v4::checksum(&roles, &self.extensions),
+            roles: Patch::between(&value_bytes(&base.roles), &roles),
             extensions: self.extensions.iter().map(patch).collect(),
         });
         if delta.len() >= whole_bytes {
@@ -64,15 +63,15 @@ impl Member {
     /// Returns `None` if the base is wrong, the budget is exceeded, or the result is invalid.
     pub(crate) fn expand(&self, base: &Self, room: &mut usize) -> Option<Self> {
         let delta = self.delta().filter(|delta| delta.base == base.version)?;
-        let wishes = delta.wishes.apply(&value_bytes(&base.roles), room)?;
+        let roles = delta.roles.apply(&value_bytes(&base.roles), room)?;
         let mut extensions = Vec::new();
         for (number, patch) in &delta.extensions {
             extensions.push((*number, patch.apply(base.bytes_of(*number), room)?));
         }
-        if v4::checksum(&wishes, &extensions) != delta.checksum {
+        if v4::checksum(&roles, &extensions) != delta.checksum {
             return None;
         }
-        let record = Self { wire: delta.wire, ..self.with_requests(read_large_value(&wishes)?, extensions) };
+        let record = Self { wire: delta.wire, ..self.with_requests(read_large_value(&roles)?, extensions) };
         record.fault().is_none().then_some(record)
     }
 

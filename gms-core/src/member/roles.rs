@@ -1,18 +1,18 @@
 //! Reads and writes the role requests in a member's record.
 //!
 //! A role is a job, lock or shard with one owner at a time. The record, a member's entry in the
-//! view, has one request ([`RoleWish`]) for each role or group of shards that the member wants. A
-//! turn is one term of ownership, identified by a growing fencing token. An owner releases a role
+//! view, has one request ([`RoleRequest`]) for each role or group of shards that the member wants.
+//! A turn is one term of ownership, identified by a growing fencing token. An owner releases a role
 //! by setting its request's `done` to the token of its turn.
 //!
 //! The record's extensions have the details, by the same index: a [`Kind`] (such
-//! as lock or job) and a [`RoleRequest`] (such as schedules and addresses).
+//! as lock or job) and a [`RequestDetails`] (such as schedules and addresses).
 
 use std::collections::BTreeMap;
 
 use crate::model::roles::job::JobUpdate;
 use crate::model::roles::request::{
-    Kind, MEMBER_ROLES_MAX, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_of,
+    Kind, MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, RequestDetails, RoleRequest, ShardsRequest, shard_of,
 };
 use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
@@ -32,13 +32,14 @@ impl Member {
                 && role_requests.is_sorted_by(|one, next| one.key() < next.key())
         };
         // Job state is stored under reserved role names, which members must not request.
-        let is_plausible = |request: &RoleWish| request.is_plausible() && !v2::is_job_row(&request.role);
-        (role_requests.len() <= WISHES_MAX || may_have_many()) && role_requests.iter().all(is_plausible)
+        let is_plausible = |request: &RoleRequest| request.is_plausible() && !v2::is_job_row(&request.role);
+        (role_requests.len() <= ROLE_REQUESTS_MAX || may_have_many())
+            && role_requests.iter().all(is_plausible)
     }
 
-    /// Returns the index of the role request with this [key](RoleWish::key): `(is_group, name)`.
+    /// Returns the index of the role request with this [key](RoleRequest::key): `(is_group, name)`.
     pub(crate) fn request_index(&self, key: (bool, &str)) -> Option<usize> {
-        if self.roles.len() <= WISHES_MAX {
+        if self.roles.len() <= ROLE_REQUESTS_MAX {
             // Only large records are guaranteed to be sorted.
             return self.roles.iter().position(|request| request.key() == key);
         }
@@ -46,7 +47,7 @@ impl Member {
     }
 
     /// Returns the member's request for the shards of `group`.
-    pub(crate) fn group_request(&self, group: &str) -> Option<&ShardsWish> {
+    pub(crate) fn group_request(&self, group: &str) -> Option<&ShardsRequest> {
         self.roles[self.request_index((true, group))?].shards.as_ref()
     }
 
@@ -60,7 +61,7 @@ impl Member {
         })
     }
 
-    fn request_for(&self, role: &str) -> Option<(&RoleWish, Option<(u16, &ShardsWish)>)> {
+    fn request_for(&self, role: &str) -> Option<(&RoleRequest, Option<(u16, &ShardsRequest)>)> {
         let (index, shard) = self.cover(role)?;
         let request = &self.roles[index];
         Some((request, shard.zip(request.shards.as_ref())))
@@ -82,7 +83,7 @@ impl Member {
     /// Whether the member would accept ownership of `role` now.
     pub(crate) fn wants(&self, role: &str) -> bool {
         let is_able =
-            |shard: Option<(u16, &ShardsWish)>| shard.is_none_or(|(shard, s)| !s.busy.contains(&shard));
+            |shard: Option<(u16, &ShardsRequest)>| shard.is_none_or(|(shard, s)| !s.busy.contains(&shard));
         !self.drains && self.request_for(role).is_some_and(|(_, shard)| is_able(shard))
     }
 
@@ -148,15 +149,16 @@ impl Member {
     }
 
     /// Returns the requests for groups of shards.
-    pub(crate) fn group_wishes(&self) -> impl Iterator<Item = &RoleWish> {
+    pub(crate) fn group_requests(&self) -> impl Iterator<Item = &RoleRequest> {
         // A large record is sorted, and has its groups last.
-        let is_sorted = self.roles.len() > WISHES_MAX;
-        let first = if is_sorted { self.roles.partition_point(|wish| wish.shards.is_none()) } else { 0 };
-        self.roles[first..].iter().filter(|wish| wish.shards.is_some())
+        let is_sorted = self.roles.len() > ROLE_REQUESTS_MAX;
+        let first =
+            if is_sorted { self.roles.partition_point(|request| request.shards.is_none()) } else { 0 };
+        self.roles[first..].iter().filter(|request| request.shards.is_some())
     }
 
     /// Decodes the details of the role requests, by their index. A view caches the result for its members.
-    pub(crate) fn decode_details(&self) -> BTreeMap<usize, RoleRequest> {
+    pub(crate) fn decode_details(&self) -> BTreeMap<usize, RequestDetails> {
         v2::read_details(&self.extensions, self.roles.len())
     }
 
@@ -186,8 +188,9 @@ impl Member {
         requests.touched_since(RawRequests::new(&old.roles, &old.extensions))
     }
 
-    /// Returns a copy with other wishes and extensions. Unlike a clone, it does not copy the old ones first.
-    pub(crate) fn with_requests(&self, roles: Vec<RoleWish>, extensions: Vec<(u8, Vec<u8>)>) -> Self {
+    /// Returns a copy with other requests and extensions. Unlike a clone, it does not copy the old ones
+    /// first.
+    pub(crate) fn with_requests(&self, roles: Vec<RoleRequest>, extensions: Vec<(u8, Vec<u8>)>) -> Self {
         Self {
             name: self.name.clone(),
             seat: self.seat.clone(),

@@ -1,7 +1,7 @@
 //! Property test of Paxos: two proposers never decide different values.
 //!
 //! Real proposers and acceptors run under random schedules that lose, duplicate and reorder frames.
-//! To provoke conflicts, a proposer wants a different change (its "wish") each time it acts.
+//! To provoke conflicts, a proposer wants a different change each time it acts.
 
 use proptest::prelude::*;
 
@@ -48,7 +48,7 @@ struct Cluster {
     proposers: usize,
     on_their_way: Vec<(usize, usize, FrameBody)>,
     decided: Vec<Digest>,
-    wishes: u8,
+    choices: u8,
     millis: u64,
     rng: fastrand::Rng,
 }
@@ -66,7 +66,7 @@ impl Cluster {
             proposers,
             on_their_way: Vec::new(),
             decided: Vec::new(),
-            wishes: 0,
+            choices: 0,
             millis: 1,
             rng: fastrand::Rng::with_seed(1),
         }
@@ -98,13 +98,13 @@ impl Cluster {
 
     /// A proposer goes on. Each time it would propose something new.
     fn act(&mut self, who: usize, may_propose: Option<MayPropose>) {
-        self.wishes = (self.wishes + 1) % 200;
+        self.choices = (self.choices + 1) % 200;
         let now = self.millis;
         let Member { facts, acceptor, proposer, may_propose: own } = &mut self.members[who];
         let Some(machine) = proposer else { return };
-        let joined = vec![member(20 + self.wishes).into()];
-        let wish = Change { joined, ..Change::empty(&facts.view, facts.me.id) };
-        let plan = || Plan::Ready(wish.clone());
+        let joined = vec![member(20 + self.choices).into()];
+        let choice = Change { joined, ..Change::empty(&facts.view, facts.me.id) };
+        let plan = || Plan::Ready(choice.clone());
         let mut out = Outbox::default();
         let may_propose = may_propose.unwrap_or(*own);
         if let Some(change) = machine.advance(facts.at(now), may_propose, acceptor, &plan, &mut out) {

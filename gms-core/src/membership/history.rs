@@ -142,7 +142,7 @@ mod tests {
     fn large_records_shorten_the_history() {
         let view = view_of(2);
         let mut record = member(1);
-        record.roles = vec![RoleWish::new("job"); 2_048];
+        record.roles = vec![RoleRequest::new("job"); 2_048];
         let change = Change { updated: vec![record.into()], ..Change::empty(&view, id(0)) };
         let mut history = History::default();
         (0..16).for_each(|_| history.push(Some(Decided { change: change.clone(), digest: view.digest() })));

@@ -19,7 +19,7 @@ use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, SendFailure};
 use crate::member::{ClusterId, Endpoint, Member, MemberId};
 use crate::message::{Asked, ClusterInfo, JoinRefusal, Membership};
-use crate::roles::RoleWish;
+use crate::roles::RoleRequest;
 use crate::seeds::{RecoveryRefusal, SeedList, SeedName};
 use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
@@ -512,8 +512,8 @@ impl Joining {
         }));
     }
 
-    /// Sets the roles (jobs and locks) that the application wants to own, one "wish" for each.
-    pub(crate) fn set_roles(&mut self, roles: Vec<RoleWish>) {
+    /// Sets the roles (jobs and locks) that the application wants to own, one request for each.
+    pub(crate) fn set_roles(&mut self, roles: Vec<RoleRequest>) {
         self.joiner.me.roles = roles;
     }
 

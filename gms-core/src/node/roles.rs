@@ -193,9 +193,9 @@ impl Node {
     }
 
     /// Records a role request. It takes effect as with [`Node::turns_mut`].
-    pub(crate) fn handle_role_command(&mut self, role: &str, wish: RoleCommand) {
+    pub(crate) fn handle_role_command(&mut self, role: &str, command: RoleCommand) {
         let mut events = Vec::new();
-        match wish {
+        match command {
             RoleCommand::Take => self.turns.take(role),
             RoleCommand::TakeShards(count) => self.turns.take_shards(role, count),
             RoleCommand::CloseShards => self.turns.close_shards(role),

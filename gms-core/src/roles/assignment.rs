@@ -2,7 +2,7 @@
 //!
 //! The proposer of a view change runs this and puts the result into the change, so builds with
 //! different rules still agree. Its input is the members' records (their entries in the view),
-//! which list their role requests ("wishes").
+//! which list their role requests.
 //!
 //! Each role first gets a [`Fate`]: it stays, opens or is blocked. Open roles go to the best
 //! candidate. Finally, owners with too many shards or scheduled jobs are asked to hand some over.
@@ -199,8 +199,8 @@ impl<'a> Assigner<'a> {
     ) -> Self {
         let records: Vec<&Member> =
             facts.view.records().filter_map(|m| facts.view.member_after(change, &m.id)).collect();
-        let wishes = records.iter().copied().flat_map(Member::group_wishes);
-        let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
+        let role_requests = records.iter().copied().flat_map(Member::group_requests);
+        let groups: BTreeSet<&str> = role_requests.map(|request| request.role.as_str()).collect();
         let count = |group| Some((group, shard_count(&facts.view, records.iter().copied(), group)?));
         let counts = groups.into_iter().filter_map(count).collect();
         let rankings = Ranking::all(&facts.view, &records, requests, scope, facts.schedule_clock_ms());
@@ -271,8 +271,10 @@ impl<'a> Assigner<'a> {
             return new.take(room).cloned().collect();
         }
         let mut new = BTreeSet::new();
-        let single = self.records.iter().flat_map(|m| &m.roles).filter(|wish| wish.shards.is_none());
-        new.extend(single.filter(|wish| view.role(&wish.role).is_none()).map(|wish| wish.role.clone()));
+        let single = self.records.iter().flat_map(|m| &m.roles).filter(|request| request.shards.is_none());
+        new.extend(
+            single.filter(|request| view.role(&request.role).is_none()).map(|request| request.role.clone()),
+        );
         for (group, count) in &self.counts {
             if view.shards(group).filter(|(shard, _)| shard < count).count() < usize::from(*count) {
                 let shards = (0..*count).map(|shard| format!("{group}/{shard}"));

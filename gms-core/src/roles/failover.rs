@@ -274,7 +274,8 @@ impl<'a> NamedHost<'a> {
 impl View {
     /// Returns the members that have a candidate for any job.
     pub fn job_hosts(&self) -> impl Iterator<Item = &Member> {
-        let has_job = |member: &&Member| (0..member.roles.len()).any(|wish| !member.kind_at(wish).is_lock);
+        let has_job =
+            |member: &&Member| (0..member.roles.len()).any(|request| !member.kind_at(request).is_lock);
         self.records_having(Having::Roles).filter(has_job)
     }
 
@@ -329,14 +330,16 @@ fn sites_among<'a>(
     requests: &'a RequestTable,
     role: &str,
 ) -> impl Iterator<Item = (Site<'a>, &'a Candidacy)> {
-    // A wish is a member's request for a role. `cover` finds the index of the one for `role`.
-    let wishes = members.filter_map(move |member| Some((member, member.cover(role)?.0)));
-    wishes.filter(|(member, wish)| !member.kind_at(*wish).is_lock).flat_map(move |(member, wish)| {
-        requests.of(&member.id).candidates(wish).iter().map(move |candidacy| {
-            let label = if is_on_loopback(member) { None } else { candidacy.label.as_deref() };
-            (Site { member, host: label.unwrap_or(&member.name) }, candidacy)
-        })
-    })
+    // `cover` finds the index of the one for `role`.
+    let role_requests = members.filter_map(move |member| Some((member, member.cover(role)?.0)));
+    role_requests.filter(|(member, request)| !member.kind_at(*request).is_lock).flat_map(
+        move |(member, request)| {
+            requests.of(&member.id).candidates(request).iter().map(move |candidacy| {
+                let label = if is_on_loopback(member) { None } else { candidacy.label.as_deref() };
+                (Site { member, host: label.unwrap_or(&member.name) }, candidacy)
+            })
+        },
+    )
 }
 
 fn owner<'a>(view: &'a View, role: &str) -> Option<Site<'a>> {

@@ -1,4 +1,4 @@
-//! Limits on the names and the number of a member's role requests ("wishes").
+//! Limits on the names and the number of a member's role requests.
 //!
 //! Each request is stored in the view, and a whole view must fit into one frame (one message on a
 //! stream). So all members share one budget.
@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use crate::member::{MemberId, NAME_BYTES_MAX, is_name};
-use crate::model::roles::request::{MEMBER_ROLES_MAX, WISHES_MAX, shard_names, shard_of};
+use crate::model::roles::request::{MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, shard_names, shard_of};
 use crate::view::{Having, View};
 
-/// Most requests of all members together, though each member may always have [`WISHES_MAX`]. With
-/// the longest names, they fill a third of a frame.
-const CLUSTER_WISHES_MAX: usize = 16_384;
+/// Most requests of all members together, though each member may always have [`ROLE_REQUESTS_MAX`].
+/// With the longest names, they fill a third of a frame.
+const CLUSTER_REQUESTS_MAX: usize = 16_384;
 /// Longest name of a group: its shards add a slash and up to four digits.
 const GROUP_BYTES_MAX: usize = NAME_BYTES_MAX - 5;
 
@@ -41,13 +41,13 @@ pub(crate) fn names_max(view: Option<&View>, me: &MemberId) -> usize {
 
 /// Returns how many requests `me` may have in its next update to the view. All members may add some
 /// at once, so each takes only its share of the room.
-pub(super) fn next_wishes_max(view: &View, me: &MemberId) -> usize {
+pub(super) fn next_requests_max(view: &View, me: &MemberId) -> usize {
     with_share_of_room(view, me, view.len())
 }
 
 fn with_share_of_room(view: &View, me: &MemberId, sharers: usize) -> usize {
     let room =
-        CLUSTER_WISHES_MAX.saturating_sub(view.records_having(Having::Roles).map(|m| m.roles.len()).sum());
+        CLUSTER_REQUESTS_MAX.saturating_sub(view.records_having(Having::Roles).map(|m| m.roles.len()).sum());
     let own = view.member(me).map_or_default(|m| m.roles.len());
-    (own + room.div_ceil(sharers)).clamp(WISHES_MAX, MEMBER_ROLES_MAX)
+    (own + room.div_ceil(sharers)).clamp(ROLE_REQUESTS_MAX, MEMBER_ROLES_MAX)
 }

@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn refusals_say_what_to_do() {
-        let mut test = Fixture::new(4, &RoleWish::new("job"));
+        let mut test = Fixture::new(4, &RoleRequest::new("job"));
         let refusal = |test: &Fixture, role: &str, to: u8| match can_move(&test.facts.view, role, &id(to)) {
             Ok(turn) => panic!("it can be moved, after {turn}"),
             Err(refusal) => refusal.to_string(),

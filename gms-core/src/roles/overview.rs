@@ -4,7 +4,7 @@
 //! is one of a group of numbered jobs. A job's *candidates* are the programs that offer to run it.
 //!
 //! The summary combines three parts of the view: the job's owner, its stored state ("mark"), and
-//! the role requests ("wishes") in the members' entries ("records").
+//! the role requests in the members' entries ("records").
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::member::Member;
 use crate::model::roles::candidacy::{Candidacy, Unfit};
 use crate::model::roles::crontab::Hold;
 use crate::model::roles::job::{Outcome, Progress, RoleMark, Run};
-use crate::model::roles::request::{RoleRequest, shard_of};
+use crate::model::roles::request::{RequestDetails, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::roles::table::Role;
@@ -106,11 +106,11 @@ impl View {
             .filter(|(name, mark)| !self.is_empty_crontab(name, mark))
             .map(|(name, _)| name)
             .chain(self.records_having(Having::Roles).flat_map(Member::jobs));
-        let wishes = self
+        let requests = self
             .records_having(Having::Roles)
             .flat_map(|record| &record.roles)
-            .filter(|wish| wish.shards.is_some());
-        let groups: BTreeSet<&str> = wishes.map(|wish| wish.role.as_str()).collect();
+            .filter(|request| request.shards.is_some());
+        let groups: BTreeSet<&str> = requests.map(|request| request.role.as_str()).collect();
         let shards = groups.into_iter().flat_map(|group| {
             (0..self.shard_count(group).unwrap_or(0)).map(move |shard| format!("{group}/{shard}"))
         });
@@ -222,9 +222,9 @@ impl View {
     }
 
     /// Returns the role requests in a member's record, except those for locks.
-    fn job_requests<'a>(&'a self, record: &'a Member) -> impl Iterator<Item = (&'a str, &'a RoleRequest)> {
+    fn job_requests<'a>(&'a self, record: &'a Member) -> impl Iterator<Item = (&'a str, &'a RequestDetails)> {
         let jobs = self.requests().named(record).filter(|(index, ..)| !record.kind_at(*index).is_lock);
-        jobs.map(|(_, name, request)| (name, request))
+        jobs.map(|(_, name, details)| (name, details))
     }
 }
 

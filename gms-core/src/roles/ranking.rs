@@ -116,9 +116,9 @@ impl<'a> Ranking<'a> {
         now_ms: u64,
     ) -> SmallMap<&'a str, Self> {
         let is_described = |record: &Member, role: &str| {
-            let request =
-                record.job_index(role).and_then(|index| requests.of(&record.id).by_wish().get(&index));
-            request.is_some_and(|it| it.candidates.is_some())
+            let details =
+                record.job_index(role).and_then(|index| requests.of(&record.id).details().get(&index));
+            details.is_some_and(|it| it.candidates.is_some())
         };
         let roles: BTreeSet<&str> = if let Some(names) = scope.names() {
             names

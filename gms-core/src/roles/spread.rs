@@ -56,7 +56,7 @@ impl Steadiness {
             let all = view
                 .requests()
                 .of(&record.id)
-                .by_wish()
+                .details()
                 .values()
                 .flat_map(|it| it.candidates.iter().flatten());
             let count = all.filter(|candidacy| candidacy.schedule.is_some() && !record.drains).count();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::testing::*;
 
-/// The state of member 0 in a cluster whose members all make the same role request ("wish"). The
+/// The state of member 0 in a cluster whose members all make the same role request. The
 /// first three members are voters.
 pub(crate) struct Fixture {
     pub(crate) facts: Facts,
@@ -14,9 +14,9 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    pub(crate) fn new(members: u8, wish: &RoleWish) -> Self {
+    pub(crate) fn new(members: u8, request: &RoleRequest) -> Self {
         let view = view_with(members, 3, timing());
-        let wants = |m: &Member| Arc::new(Member { version: 1, roles: vec![wish.clone()], ..m.clone() });
+        let wants = |m: &Member| Arc::new(Member { version: 1, roles: vec![request.clone()], ..m.clone() });
         let updated = view.members().iter().map(|m| wants(&m.member)).collect();
         let view = changed(&view, |change| change.updated = updated);
         let mut test = Self { facts: Facts::of(view, 0), tracker: RoleTracker::default(), moves: Vec::new() };
@@ -87,8 +87,8 @@ impl Fixture {
     }
 }
 
-/// The wish for all shards of `tenants`.
-pub(crate) fn tenants(count: u16) -> RoleWish {
-    let shards = Some(ShardsWish { count, ..ShardsWish::default() });
-    RoleWish { role: "tenants".into(), done: Token::NONE, shards }
+/// The request for all shards of `tenants`.
+pub(crate) fn tenants(count: u16) -> RoleRequest {
+    let shards = Some(ShardsRequest { count, ..ShardsRequest::default() });
+    RoleRequest { role: "tenants".into(), done: Token::NONE, shards }
 }

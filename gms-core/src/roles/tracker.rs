@@ -372,12 +372,12 @@ fn is_calm(facts: &Facts, role: &Role) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::model::roles::scope::Scope;
-    use crate::roles::RoleWish;
+    use crate::roles::RoleRequest;
     use crate::roles::testing::Fixture;
 
     #[test]
     fn a_distant_slot_does_not_delay_a_waiting_role() {
-        let mut test = Fixture::new(3, &RoleWish::new("job"));
+        let mut test = Fixture::new(3, &RoleRequest::new("job"));
         let now = test.facts.now;
         test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
         test.tracker.recheck(&test.facts, &Scope::All, Vec::new(), Some(now));

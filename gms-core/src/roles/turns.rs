@@ -8,7 +8,7 @@
 //! it up*, even across a rejoin, and no new turn in that role starts meanwhile.
 //!
 //! This module also holds what the member must publish in its record (its entry in the view): role
-//! requests ("wishes"), job updates ("entries") and operators' commands ("orders"). They come from
+//! requests, job updates ("entries") and operators' commands ("orders"). They come from
 //! its own application, or from clients, which are other programs that take roles through it.
 //! Either is a *candidate* for the role. A client's registration is called a *claim*.
 
@@ -203,18 +203,18 @@ impl Turns {
         let Some(group) = self.groups.get_mut(name) else { return };
         group.is_closed = true;
         for (role, wanted) in self.roles.range_mut(shard_names(name)) {
-            wanted.is_wanted &= wish_name(&self.groups, role) != name;
+            wanted.is_wanted &= request_name(&self.groups, role) != name;
         }
     }
 
     /// Withdraws the request for a role or group. The application must have stopped working on it.
     pub(crate) fn quit(&mut self, name: &str, events: &mut Vec<Event>) {
         self.marked.add(name);
-        if self.groups.contains_key(name) || self.wish_name(name) != name {
+        if self.groups.contains_key(name) || self.request_name(name) != name {
             self.marked = Scope::All;
         }
         let near = self.roles.range(shard_names(name)).map(|(role, _)| role.as_str());
-        let shards = near.filter(|role| wish_name(&self.groups, role) == name);
+        let shards = near.filter(|role| request_name(&self.groups, role) == name);
         for role in [name].into_iter().chain(shards).map(str::to_owned).collect::<Vec<_>>() {
             let Some(wanted) = self.roles.get_mut(&role) else { continue };
             wanted.is_wanted = false;
@@ -263,13 +263,14 @@ impl Turns {
     }
 
     /// Whether a role or group has its name or a shard in common with one that is asked for.
-    pub(crate) fn overlaps(&self, wish: (&str, Option<u16>)) -> bool {
-        overlaps(&self.requested, |_| None, wish) || overlaps(&self.groups, |group| Some(group.count), wish)
+    pub(crate) fn overlaps(&self, request: (&str, Option<u16>)) -> bool {
+        overlaps(&self.requested, |_| None, request)
+            || overlaps(&self.groups, |group| Some(group.count), request)
     }
 
     /// The name under which `role` is asked for: its own, or that of its group.
-    pub(crate) fn wish_name<'a>(&self, role: &'a str) -> &'a str {
-        wish_name(&self.groups, role)
+    pub(crate) fn request_name<'a>(&self, role: &'a str) -> &'a str {
+        request_name(&self.groups, role)
     }
 
     fn kind(&self, name: &str) -> Kind {
@@ -432,7 +433,7 @@ fn is_awaited(view: &View, role: &str, entry: &Entry) -> bool {
         && (running.is_some_and(|run| run.turn == entry.turn) || view.is_restoring_schedules())
 }
 
-fn wish_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str {
+fn request_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str {
     let shard = shard_of(role).filter(|(group, shard)| groups.get(*group).is_some_and(|g| *shard < g.count));
     shard.map_or(role, |(group, _)| group)
 }

@@ -109,7 +109,7 @@ mod tests {
     fn view_with(how: impl Fn(&mut Member)) -> View {
         let view = view_of(3);
         let change = edit(&view, 3, |record| {
-            record.roles = (10..70).map(|n| RoleWish::new(format!("job-{n}"))).collect();
+            record.roles = (10..70).map(|n| RoleRequest::new(format!("job-{n}"))).collect();
             record.extensions = vec![(9, vec![1; 64]), (200, vec![2; 64])];
             how(record);
         });
@@ -128,9 +128,9 @@ mod tests {
         let short = view.shorten(&change);
         assert!(value_bytes(&short).len() * 4 < value_bytes(&change).len());
         assert!(short.digest() == change.digest() && view.apply(&short).is_err());
-        let other_wish = view_with(|record| record.roles[0].done = Token(1));
+        let other_request = view_with(|record| record.roles[0].done = Token(1));
         let other_extension = view_with(|record| record.extensions[1].1[5] = 0);
-        for other in [view_of(1), view_of(3), view.apply(&change).unwrap(), other_wish, other_extension] {
+        for other in [view_of(1), view_of(3), view.apply(&change).unwrap(), other_request, other_extension] {
             assert_eq!(other.expand(short.clone()), None);
         }
         assert_eq!(view.expand(short), Some(change));
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn a_repeated_delta_is_expanded_once() {
         let [sender, receiver] = [(); 2].map(|()| {
-            view_with(|record| record.roles.extend((70..90).map(|n| RoleWish::new(format!("job-{n}")))))
+            view_with(|record| record.roles.extend((70..90).map(|n| RoleRequest::new(format!("job-{n}")))))
         });
         let whole = edit(&sender, 1, give_up).updated.remove(0);
         let delta = sender.shorten_record(&whole);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_delta_makes_no_other_wishes() {
+    fn a_damaged_delta_makes_no_other_requests() {
         let view = view_with(|_| {});
         let whole = edit(&view, 1, give_up).updated.remove(0);
         let good = view.shorten_record(&whole);

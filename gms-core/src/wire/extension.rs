@@ -12,7 +12,7 @@ use super::decode::{read_value, value_bytes};
 
 /// Longest extension, in bytes. Only the role requests may be longer.
 pub const EXTENSION_BYTES_MAX: usize = 64;
-/// Room for an address and an update for every role of a view, and two candidates for every wish.
+/// Room for an address and an update for every role of a view, and two candidates for every request.
 const REQUESTS_BYTES_MAX: usize = 2 << 20;
 
 /// The extension with the role requests. Readers skip flags and attributes that they don't know.

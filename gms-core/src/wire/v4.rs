@@ -1,7 +1,7 @@
 //! Delta encoding of member records, added in wire version 4.
 //!
 //! A member's *record* is its entry in the membership view. It lists the roles that the member
-//! requests (`wishes`), and has numbered byte strings (`extensions`). With many roles it is large
+//! requests (`roles`), and has numbered byte strings (`extensions`). With many roles it is large
 //! but changes little, so a message can carry just the difference from an earlier version.
 //!
 //! A patch copies and inserts bytes, like VCDIFF (RFC 3284). It does not interpret them, so it also
@@ -29,15 +29,15 @@ pub(crate) struct Delta {
     /// The checksum of the patched data. A view's digest covers only a record's version, so it
     /// would not reveal a wrong base.
     pub(crate) checksum: [u8; 8],
-    pub(crate) wishes: Patch,
+    pub(crate) roles: Patch,
     /// Each patch applies to the base's extension with that number, or to empty input if there is
     /// none.
     pub(crate) extensions: Vec<(u8, Patch)>,
 }
 
-pub(crate) fn checksum(wishes: &[u8], extensions: &[(u8, Vec<u8>)]) -> [u8; 8] {
+pub(crate) fn checksum(roles: &[u8], extensions: &[(u8, Vec<u8>)]) -> [u8; 8] {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(wishes);
+    hasher.update(roles);
     for (number, bytes) in extensions {
         hasher.update(&[*number]).update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
     }

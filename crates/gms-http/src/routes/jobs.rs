@@ -52,7 +52,8 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     }
     let group = group_of(&name);
     let is_asked_for = |role: &String| *role == name || Some(role) == group.as_ref();
-    let hosts = convert::damped(&status).filter(|it| it.roles.iter().any(|wish| is_asked_for(&wish.role)));
+    let hosts =
+        convert::damped(&status).filter(|it| it.roles.iter().any(|request| is_asked_for(&request.role)));
     // Damping does not concern locks.
     if roles.iter().any(|role| role.job.is_some())
         && let Some(note) = convert::explain_damping(hosts)

@@ -99,7 +99,7 @@ impl RunKeeper {
             return Ok(Some(Party::Operator));
         }
         // First round: ask the members that want to run the job for their live claims.
-        let wants_job = |member: &&Member| member.roles.iter().any(|wish| key(&wish.role) == key(name));
+        let wants_job = |member: &&Member| member.roles.iter().any(|request| key(&request.role) == key(name));
         let (hosts, mut others): (Vec<_>, Vec<_>) = self.peers(&view).partition(wants_job);
         let mut answers = self.ask_about(name, &hosts).await;
         let claims = answers.iter().flatten().filter_map(|it| Party::read(it.claims.as_ref()?));
@@ -167,8 +167,8 @@ impl RunKeeper {
             }
             let mut asking = BTreeMap::<_, BTreeSet<_>>::new();
             for member in self.peers(&view) {
-                for wish in &member.roles {
-                    asking.entry(key(&wish.role)).or_default().insert(member.id);
+                for request in &member.roles {
+                    asking.entry(key(&request.role)).or_default().insert(member.id);
                 }
             }
             let untold = self.register.untold(&asking);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
 use gms_core::replicas::VOTERS_MAX;
-use gms_core::roles::{ROLES_MAX, WISHES_MAX};
+use gms_core::roles::{ROLE_REQUESTS_MAX, ROLES_MAX};
 use gms_core::seeds::SEEDS_MAX;
 use gms_core::wire::WireVersions;
 
@@ -43,10 +43,14 @@ impl Scenario {
                 self.seeds
             ));
         }
-        // A member can request at most `WISHES_MAX` distributed locks (roles). Shards are a group
-        // of locks, and together count as one more request.
-        if usize::from(self.roles) >= WISHES_MAX {
-            return wrong(format!("roles is {}: a member wants {} at most", self.roles, WISHES_MAX - 1));
+        // A member can request at most `ROLE_REQUESTS_MAX` distributed locks (roles). Shards are a
+        // group of locks, and together count as one more request.
+        if usize::from(self.roles) >= ROLE_REQUESTS_MAX {
+            return wrong(format!(
+                "roles is {}: a member wants {} at most",
+                self.roles,
+                ROLE_REQUESTS_MAX - 1
+            ));
         }
         if usize::from(self.roles) + usize::from(self.shards) > ROLES_MAX {
             return wrong(format!("shards is {}: a view has {ROLES_MAX} roles at most", self.shards));
@@ -115,7 +119,7 @@ impl Scenario {
                 "a stopwatch needs the keys `heal`, of at least {least:?}, and `rejoin = true`"
             ));
         }
-        (roles >= WISHES_MAX || roles + usize::from(self.shards) > ROLES_MAX).then(|| {
+        (roles >= ROLE_REQUESTS_MAX || roles + usize::from(self.shards) > ROLES_MAX).then(|| {
             String::from("each stopwatch adds a role, and there is no room: use fewer rows, roles or shards")
         })
     }

@@ -34,7 +34,7 @@ use super::{Item, News, World};
 pub(super) const WORKER_CLAIMS: ClaimId = ClaimId(1 << 62);
 
 /// The role and the options of a new claim.
-type Wish = (String, RoleOptions);
+type WantedRole = (String, RoleOptions);
 /// The lines of a crontab, by role.
 type Lines = BTreeMap<String, JobLine>;
 
@@ -51,7 +51,7 @@ pub(super) enum WorkerItem {
     HookEnds(JobId),
     /// The member on this host reads a request. One that opens a claim comes with its role and
     /// options.
-    Call(Host, Request, Option<Box<Wish>>),
+    Call(Host, Request, Option<Box<WantedRole>>),
     /// The member on this host checks whether it can answer the worker's long polls.
     Poll(Host),
     /// The member on this host sees the connection of a claim close.

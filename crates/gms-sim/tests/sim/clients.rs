@@ -108,13 +108,13 @@ fn busy_locks_end_no_distant_owners_turn() {
 #[ignore = "slow, so .ci/run runs it"]
 fn busy_locks_keep_no_role_from_its_candidate() {
     let kill = at(4, Fault::KillClients { host: 3, proof: true });
-    let wished_before = [keeps(0, 3, Takes::Role), keeps(1, 4, Takes::Role), kill];
+    let requested_before = [keeps(0, 3, Takes::Role), keeps(1, 4, Takes::Role), kill];
     for hold in [0, 20, 100].map(millis).map(Some) {
-        for wishes in [wished_before.to_vec(), vec![keeps(4, 4, Takes::Role)]] {
-            let candidate = wishes.len() / 2 + 1;
+        for requests in [requested_before.to_vec(), vec![keeps(4, 4, Takes::Role)]] {
+            let candidate = requests.len() / 2 + 1;
             let mut faults = vec![at(0, Fault::Client { host: 1, takes: Takes::NewLocks, hold })];
             faults.extend([(0, 4), (4, 0)].map(|(from, to)| at(3, Fault::Cut { from, to })));
-            faults.extend(wishes);
+            faults.extend(requests);
             faults.sort_by_key(|step| step.at);
             let outcome = run(Scenario { network: delayed(millis(5)), ..quick(5, 10, faults) });
             let start = outcome.world.look().began;

@@ -277,7 +277,7 @@ fn a_voter_whose_own_connections_hang_still_votes() {
 fn the_last_candidate_needs_no_link_to_the_coordinator() {
     // The simulated application ends turns at random, but leaves such names to clients.
     const ROLE: &str = "client-none";
-    let take = || Command::Role { role: ROLE.into(), wish: RoleCommand::Take };
+    let take = || Command::Role { role: ROLE.into(), command: RoleCommand::Take };
     for phase in sample(0..10) {
         let mut world = formed(0, 5, 3);
         world.command_on(3, take());

@@ -132,7 +132,7 @@ impl Crontab {
     /// they would not show that two hosts run it as different users.
     fn report_users(&self, driver: &mut Driver, roster: &Roster) {
         // With more jobs than this, the member does not publish the users of healthy jobs.
-        if roster.tasks.len() > gms_core::roles::WISHES_MAX {
+        if roster.tasks.len() > gms_core::roles::ROLE_REQUESTS_MAX {
             return;
         }
         for (name, task) in roster.tasks.iter().filter(|(_, task)| task.entry.user.is_none()) {

@@ -504,9 +504,9 @@ mod tests {
     #[test]
     fn a_second_signal_counts_after_a_second() {
         let mut leaving = Leaving::default();
-        let wishes = [5, 6, 1004, 1005].map(|ms| leaving.signalled(Timestamp::from_millis(ms)));
+        let requests = [5, 6, 1004, 1005].map(|ms| leaving.signalled(Timestamp::from_millis(ms)));
         assert_eq!(
-            wishes,
+            requests,
             [SignalAction::Leave, SignalAction::Nothing, SignalAction::Nothing, SignalAction::Quit]
         );
     }

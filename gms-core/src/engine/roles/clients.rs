@@ -275,8 +275,8 @@ impl Clients {
     /// The turn in which work on `role` may run here now: in the member's process, or in a client
     /// that has time left.
     pub fn active_turn(&self, now: Timestamp, node: &Node, role: &str) -> Option<Token> {
-        // `wish_name` is the name under which the role was requested: for a shard, its group.
-        let Some(queue) = self.queues.get(node.turns().wish_name(role)) else {
+        // `request_name` is the name under which the role was requested: for a shard, its group.
+        let Some(queue) = self.queues.get(node.turns().request_name(role)) else {
             return valid_turn(now, node, role);
         };
         let claim = &self.claims[queue.holders.get(role)?];
@@ -511,7 +511,7 @@ impl Clients {
     fn follow_turns(&mut self, node: &mut Node) {
         let mut holders = BTreeSet::new();
         while let Some(role) = node.poll_changed_role() {
-            let name = node.turns().wish_name(&role);
+            let name = node.turns().request_name(&role);
             let Some(queue) = self.queues.get_mut(name) else { continue };
             self.dirty.insert(name.to_owned());
             match queue.holders.get(&role) {

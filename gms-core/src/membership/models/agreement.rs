@@ -5,7 +5,7 @@
 //! loss, doubling, reordering and crashes: nothing happens to a crashed member any more. No wait
 //! has a length.
 //!
-//! A member with a "seat" is a voter, and a "wish" is a change that a proposer wants.
+//! A member with a "seat" is a voter, and a "choice" is a change that a proposer wants.
 
 use stateright::{Model, Property};
 
@@ -26,7 +26,7 @@ struct Agreement {
     /// Members that may propose.
     proposers: Vec<usize>,
     /// How many different changes each proposer may want, one after the other.
-    wishes: usize,
+    choices: usize,
     /// A member that wants to leave. Every proposed change lets it.
     leaver: Option<usize>,
     /// Highest round of each member.
@@ -45,7 +45,7 @@ struct Agreement {
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     /// A proposer goes on, and wants this change.
-    Act { who: usize, wish: usize },
+    Act { who: usize, choice: usize },
     /// A proposer has no reason to propose any more.
     Yield { who: usize },
     /// The message at index `place` arrives. The other fields only make traces readable.
@@ -66,11 +66,11 @@ impl Agreement {
     }
 
     /// What `who` would like to change in `base`.
-    fn wish(&self, base: &View, who: usize, wish: usize) -> Change {
+    fn choice(&self, base: &View, who: usize, choice: usize) -> Change {
         let mut change = Change::empty(base, id(numbered(who)));
         let step = usize::try_from(base.number()).expect("few views");
         // Joiners only make changes differ: nobody runs them.
-        let joiner = member(u8::try_from(step * 20 + who * 4 + wish).expect("few changes"));
+        let joiner = member(u8::try_from(step * 20 + who * 4 + choice).expect("few changes"));
         change.joined = vec![joiner.into()];
         let leaver = self.leaver.map(|n| id(numbered(n)));
         change.left = leaver.into_iter().filter(|l| base.contains(l)).collect();
@@ -100,7 +100,7 @@ impl Model for Agreement {
             if voter.gone || voter.view.number() >= self.last_view() {
                 continue;
             }
-            steps.extend((0..self.wishes).map(|wish| Step::Act { who, wish }));
+            steps.extend((0..self.choices).map(|choice| Step::Act { who, choice }));
             if self.refuses {
                 steps.push(Step::Yield { who });
             }
@@ -117,8 +117,8 @@ impl Model for Agreement {
         let _planted = plant(self.planted);
         let mut next = world.clone();
         match step {
-            Step::Act { who, wish } => {
-                let change = self.wish(&world.voter(who).view, who, wish);
+            Step::Act { who, choice } => {
+                let change = self.choice(&world.voter(who).view, who, choice);
                 next.act(who, &change, self.flaw);
             }
             Step::Yield { who } => next.stop_proposing(who, self.flaw),
@@ -151,7 +151,8 @@ impl Model for Agreement {
             properties.push(Property::sometimes(TAKEN_OVER, |model: &Self, world: &World| {
                 let (view, first) = (model.first_view(), model.proposers[0]);
                 let mut by_others = world.decisions.iter().filter(|d| d.by != first);
-                by_others.any(|d| (0..model.wishes).any(|n| model.wish(&view, first, n).digest() == d.digest))
+                by_others
+                    .any(|d| (0..model.choices).any(|n| model.choice(&view, first, n).digest() == d.digest))
             }));
         }
         if self.spreads {
@@ -177,7 +178,7 @@ fn three() -> Agreement {
         seats: 3,
         others: 0,
         proposers: vec![0, 1],
-        wishes: 1,
+        choices: 1,
         leaver: None,
         rounds: vec![0, 1, 0],
         views: 1,
@@ -199,7 +200,7 @@ fn four() -> Agreement {
 #[ignore = "slow, so .ci/run runs it"]
 fn two_proposers_among_three_members_decide_one_view() {
     holds("agreement, 2 ballots", three());
-    holds("agreement, 2 ballots, 2 wishes, refusals", Agreement { wishes: 2, refuses: true, ..three() });
+    holds("agreement, 2 ballots, 2 choices, refusals", Agreement { choices: 2, refuses: true, ..three() });
     holds("agreement, 3 ballots", Agreement { rounds: vec![1, 1, 0], ..three() });
     if is_full() {
         let refuses = Agreement { rounds: vec![1, 1, 0], refuses: true, ..three() };

@@ -4,10 +4,10 @@
 //! work) or a lock. A *group* is a set of numbered roles, or *shards*, such as `tenants/0` to
 //! `tenants/63`. Each term of ownership is a *turn*, identified by a growing fencing `Token`.
 //!
-//! A member lists one request, or *wish*, per role or group in its *record*, its entry in the
+//! A member lists one request per role or group in its *record*, its entry in the
 //! agreed membership view. The member that proposes the next view assigns the roles from these.
 //!
-//! A wish also releases a role. For example, an owner that has finished turn 7 sets `done` to 7.
+//! A request also releases a role. For example, an owner that has finished turn 7 sets `done` to 7.
 //! The proposer may then start a new turn, on this member or another.
 
 use std::ops::Range;
@@ -25,34 +25,34 @@ pub const ROLES_MAX: usize = 4_096;
 pub const MEMBER_ROLES_MAX: usize = 2_048;
 /// The number of requests that a member may always have, however full the view is. A group counts
 /// as one.
-pub const WISHES_MAX: usize = 64;
+pub const ROLE_REQUESTS_MAX: usize = 64;
 
 /// A member's request for a role or a group of shards.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct RoleWish {
+pub struct RoleRequest {
     /// The name of the role or group.
     pub role: String,
     /// The token of the newest turn that the member has released, or `Token::NONE`.
     pub done: Token,
-    /// The details of the shards, if the wish is for a group.
-    pub shards: Option<ShardsWish>,
+    /// The details of the shards, if the request is for a group.
+    pub shards: Option<ShardsRequest>,
 }
 
 /// The details of a request for a group. It covers all shards and lists only the exceptions, so it
 /// stays small even for a large group.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct ShardsWish {
+pub struct ShardsRequest {
     /// How many shards the group has.
     pub count: u16,
-    /// The shards that the member releases. This affects only turns up to [`RoleWish::done`], so a
-    /// listed shard that the member receives again later is not released.
+    /// The shards that the member releases. This affects only turns up to [`RoleRequest::done`], so
+    /// a listed shard that the member receives again later is not released.
     pub given_up: Vec<u16>,
     /// The shards that must not be assigned to this member. Either its application has failed to
     /// stop working on them after losing them, or it accepts no further shards.
     pub busy: Vec<u16>,
 }
 
-impl RoleWish {
+impl RoleRequest {
     /// Returns a request for a role that the member has never owned.
     pub fn new(role: impl Into<String>) -> Self {
         Self { role: role.into(), done: Token::NONE, shards: None }
@@ -65,7 +65,7 @@ impl RoleWish {
 
     /// Whether the name's length, the shard count and the lists of shards are within their limits.
     pub(crate) fn is_plausible(&self) -> bool {
-        let fits = |shards: &ShardsWish| {
+        let fits = |shards: &ShardsRequest| {
             let count = usize::from(shards.count);
             (1..=ROLES_MAX).contains(&count) && shards.given_up.len() <= count && shards.busy.len() <= count
         };
@@ -77,7 +77,7 @@ impl RoleWish {
     /// `sent` may list more released shards. The member stops listing a shard once the view shows
     /// its release, and that alone is not worth an update.
     pub(crate) fn is_covered_by(&self, sent: &Self) -> bool {
-        let says = |shards: &ShardsWish, sent: &ShardsWish| {
+        let says = |shards: &ShardsRequest, sent: &ShardsRequest| {
             shards.count == sent.count
                 && shards.busy == sent.busy
                 && shards.given_up.iter().all(|shard| sent.given_up.contains(shard))
@@ -102,9 +102,9 @@ pub(crate) struct Kind {
     pub(crate) is_lock: bool,
 }
 
-/// The optional details of one [`RoleWish`].
+/// The optional details of one [`RoleRequest`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct RoleRequest {
+pub(crate) struct RequestDetails {
     /// For a group: how many clients share the member's shards, if more than one.
     pub(crate) weight: Option<u16>,
     /// The addresses at which the owner serves the role, each with the shard numbers and turns that

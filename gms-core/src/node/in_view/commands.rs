@@ -2,8 +2,8 @@
 //!
 //! Most commands become requests to the coordinator. Many change this member's *record*, its entry
 //! in the view, and take effect with a later view. The record holds the member's tags and its
-//! *wishes*, the roles that it wants. A *role* is a job or lock with one owner at a time, and a
-//! *turn* is one term of ownership.
+//! requests for roles. A *role* is a job or lock with one owner at a time, and a *turn* is one term
+//! of ownership.
 //!
 //! This file also changes the seed list, one seed at a time. Each seed is an address with one vote,
 //! called a *seat*. A member becomes the seat's voter by naming it in its record.

@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// A change in which m2 gets this version, and many wishes whose names begin with `prefix`.
-fn wishes(view: &View, version: u32, prefix: &str) -> Change {
-    let roles = (10..60).map(|n| RoleWish::new(format!("{prefix}{n}"))).collect();
+/// A change in which m2 gets this version, and many requests whose names begin with `prefix`.
+fn role_requests(view: &View, version: u32, prefix: &str) -> Change {
+    let roles = (10..60).map(|n| RoleRequest::new(format!("{prefix}{n}"))).collect();
     let record = Member { version, roles, ..view.member(&id(2)).unwrap().clone() };
     Change { updated: vec![record.into()], ..Change::empty(view, id(0)) }
 }
@@ -18,9 +18,9 @@ fn sent(node: &mut Node) -> Vec<(Timestamp, SocketAddr, FrameBody)> {
 fn a_request_that_overtakes_its_base_waits_for_it() {
     let (mut node, view) = member_of_three(0);
     drain(&mut node);
-    let first = wishes(&view, 1, "a");
+    let first = role_requests(&view, 1, "a");
     let next = view.apply(&first).unwrap();
-    let delta = next.shorten(&wishes(&next, 2, "a")).updated.remove(0);
+    let delta = next.shorten(&role_requests(&next, 2, "a")).updated.remove(0);
     assert!(delta.is_delta());
     let request = FrameBody::Request(ChangeRequest::Update(Arc::clone(&delta)));
     node.step(at(1_010), frame(2, 0, &next, 2, request));
@@ -34,9 +34,9 @@ fn a_request_that_overtakes_its_base_waits_for_it() {
 //= docs/protocol.md#wr-21
 fn a_member_with_a_wrong_base_takes_a_whole_view() {
     let (mut node, view) = member_of_three(1);
-    reply(&mut node, 1_000, frame(0, 1, &view, 1, install(wishes(&view, 1, "b"))));
-    let base = view.apply(&wishes(&view, 1, "a")).unwrap();
-    let change = wishes(&base, 2, "a");
+    reply(&mut node, 1_000, frame(0, 1, &view, 1, install(role_requests(&view, 1, "b"))));
+    let base = view.apply(&role_requests(&view, 1, "a")).unwrap();
+    let change = role_requests(&base, 2, "a");
     let proposal = FrameBody::RequestAccept { ballot: ROUND_ZERO, change: base.shorten(&change) };
     node.step(at(1_010), frame(0, 1, &base, 2, proposal));
     assert!(!drain(&mut node).iter().any(|output| matches!(output, Output::SendStream { .. })), "it voted");

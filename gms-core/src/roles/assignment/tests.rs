@@ -2,7 +2,7 @@ use std::assert_matches;
 
 use super::*;
 use crate::evidence::Accusation;
-use crate::model::roles::request::{Kind, RoleRequest};
+use crate::model::roles::request::{Kind, RequestDetails};
 use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;
@@ -14,7 +14,7 @@ const CLIENT: Kind = Kind { is_client: true, is_lock: false };
 
 /// m0 of four members that want one role, and have all been heard at `millis`.
 fn four(millis: u64) -> Fixture {
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
     test.hear(millis, None);
     test
 }
@@ -97,7 +97,7 @@ fn an_isolated_owner_blocks_its_role_for_r() {
 //= docs/protocol.md#ro-7
 fn a_stuck_role_blocks_no_other_of_its_owner() {
     let (mut test, owner) = owned(10_000);
-    test.decide(test.amended(&id(owner), |m| m.roles.push(RoleWish::new("other"))));
+    test.decide(test.amended(&id(owner), |m| m.roles.push(RoleRequest::new("other"))));
     assert!(test.facts.view.turn_of(&id(owner), "other").is_some());
     let blocked = |role| RoleChange::owner(role, Owner::Blocked);
     test.tracker.absences.handle_report(&test.facts, id(owner), id(owner), Some("other".into()));
@@ -147,7 +147,7 @@ fn a_moved_role_goes_to_the_chosen_member_when_its_owner_has_finished() {
 fn later_joiners_move_no_role() {
     let (mut test, _) = owned(10_000);
     for n in 0..4 {
-        test.decide(test.amended(&id(n), |m| m.roles.push(RoleWish::new(format!("other{n}")))));
+        test.decide(test.amended(&id(n), |m| m.roles.push(RoleRequest::new(format!("other{n}")))));
     }
     let others = test.facts.view.clone();
     assert_eq!(test.decide(test.amended(&id(1), |m| m.tags.clear())), []);
@@ -179,7 +179,7 @@ fn a_role_that_nobody_wants_is_forgotten() {
         test.decide(change);
     }
     assert_eq!(test.facts.view.roles(), []);
-    let change = test.amended(&id(1), |m| m.roles.push(RoleWish::new("job")));
+    let change = test.amended(&id(1), |m| m.roles.push(RoleRequest::new("job")));
     test.decide(change);
     test.hear(50_000, None);
     test.decide(test.empty());
@@ -191,7 +191,7 @@ fn a_role_that_nobody_wants_is_forgotten() {
 fn own_turns_pass_on_beside_a_clients() {
     let (mut test, owner) = owned(10_000);
     test.decide(test.amended(&id(owner), |record| {
-        record.roles.push(RoleWish::new("lent"));
+        record.roles.push(RoleRequest::new("lent"));
         record.set_requests(record.roles.clone(), &[Kind::default(), CLIENT], &Requests::default());
     }));
     let crashed = vec![crashed(owner, Verdict::Gone, Reason::Disconnected)];
@@ -202,8 +202,8 @@ fn own_turns_pass_on_beside_a_clients() {
 
 /// Gives a member one candidate for the job.
 fn describe(test: &mut Fixture, n: u8, candidacy: Candidacy) {
-    let request = RoleRequest { candidates: Some(vec![candidacy]), ..RoleRequest::default() };
-    let requests = Requests { by_wish: [(0, request)].into(), ..Requests::default() };
+    let request = RequestDetails { candidates: Some(vec![candidacy]), ..RequestDetails::default() };
+    let requests = Requests { details: [(0, request)].into(), ..Requests::default() };
     test.install(test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[Kind::default()], &requests)));
 }
 
@@ -231,8 +231,8 @@ fn priorities_hold_while_a_lock_waits_for_the_name() {
     let mut test = four(10_000);
     describe(&mut test, 2, Candidacy { priority: 100, ..Candidacy::default() });
     let (lock, done) = (Kind { is_client: true, is_lock: true }, test.facts.view.token());
-    let wish = RoleWish { done, ..RoleWish::new("job") };
-    test.install(test.amended(&id(3), |m| m.set_requests(vec![wish], &[lock], &Requests::default())));
+    let request = RoleRequest { done, ..RoleRequest::new("job") };
+    test.install(test.amended(&id(3), |m| m.set_requests(vec![request], &[lock], &Requests::default())));
     test.decide(test.empty());
     assert_eq!(test.owner("job"), id(2));
     give_up(&mut test);
@@ -290,8 +290,8 @@ fn a_schedule_beats_none() {
 
 #[test]
 //= docs/protocol.md#ro-2
-fn a_wish_from_the_future_gets_no_turn() {
-    let mut test = Fixture::new(4, &RoleWish { done: Token(1 << 40), ..RoleWish::new("job") });
+fn a_request_from_the_future_gets_no_turn() {
+    let mut test = Fixture::new(4, &RoleRequest { done: Token(1 << 40), ..RoleRequest::new("job") });
     test.hear(2_000, None);
     assert_eq!(test.assign(&test.empty()), []);
     let reset = test.amended(&id(2), |record| record.roles[0].done = Token::NONE);

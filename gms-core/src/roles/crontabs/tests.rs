@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::model::roles::candidacy::{Candidacy, Report};
 use crate::model::roles::job::JobUpdate;
-use crate::model::roles::request::{Kind, RoleRequest};
+use crate::model::roles::request::{Kind, RequestDetails};
 use crate::roles::testing::Fixture;
-use crate::roles::{CrontabCopy, JobState, RoleWish, job_rows};
+use crate::roles::{CrontabCopy, JobState, RoleRequest, job_rows};
 use crate::testing::id;
 use crate::time::{Timestamp, WallClock};
 use crate::wire::roles::v2::testing::Requests;
@@ -332,7 +332,7 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        let mut test = Fixture::new(3, &RoleWish::new("other"));
+        let mut test = Fixture::new(3, &RoleRequest::new("other"));
         test.facts.clock = WallClock::new(1 << 50, Timestamp::ZERO);
         test.hear(10_000, None);
         let (claims, rng) = (Default::default(), fastrand::Rng::with_seed(0));
@@ -401,7 +401,7 @@ impl Site {
     fn update(&mut self, job: &str, update: JobUpdate) {
         self.decide(self.test.amended(&id(0), |record| {
             let requests =
-                Requests { updates: [(job.into(), update)].into(), by_wish: record.decode_details() };
+                Requests { updates: [(job.into(), update)].into(), details: record.decode_details() };
             let kinds: Vec<_> = (0..record.roles.len()).map(|index| record.kind_at(index)).collect();
             record.set_requests(record.roles.clone(), &kinds, &requests);
         }));
@@ -441,10 +441,10 @@ fn ask(record: &mut Member, claims: &BTreeMap<String, CrontabReport>) {
         let report = Report { crontab: Some(crontab.clone().into()), ..Report::default() };
         let candidacy =
             Candidacy { schedule: (role != ROLE).then(|| "daily".into()), report, ..Candidacy::default() };
-        RoleRequest { candidates: Some(vec![candidacy]), ..RoleRequest::default() }
+        RequestDetails { candidates: Some(vec![candidacy]), ..RequestDetails::default() }
     };
     let requests =
-        Requests { by_wish: claims.iter().map(request).enumerate().collect(), ..Requests::default() };
+        Requests { details: claims.iter().map(request).enumerate().collect(), ..Requests::default() };
     let kinds = vec![Kind { is_client: true, is_lock: false }; claims.len()];
-    record.set_requests(claims.keys().map(RoleWish::new).collect(), &kinds, &requests);
+    record.set_requests(claims.keys().map(RoleRequest::new).collect(), &kinds, &requests);
 }

@@ -30,14 +30,14 @@ impl<'a> NextJobs<'a> {
         let mut counts = BTreeMap::<&str, usize>::new();
         for &host in &self.hosts {
             let requests = self.requests.of(&host.id);
-            for (index, wish) in host.roles.iter().enumerate() {
+            for (index, request) in host.roles.iter().enumerate() {
                 // A service has no state while all its hosts have been unfit from the start.
                 let is_service = || {
-                    requests.by_wish().get(&index).is_some_and(|it| it.is_service)
-                        && !wish.role.starts_with(CRONTAB_PREFIX)
+                    requests.details().get(&index).is_some_and(|it| it.is_service)
+                        && !request.role.starts_with(CRONTAB_PREFIX)
                 };
-                if view.job_state(&wish.role).map_or_else(is_service, lacks_it) {
-                    *counts.entry(wish.role.as_str()).or_default() += requests.candidates(index).len();
+                if view.job_state(&request.role).map_or_else(is_service, lacks_it) {
+                    *counts.entry(request.role.as_str()).or_default() += requests.candidates(index).len();
                 }
             }
         }
@@ -104,7 +104,7 @@ impl<'a> NextJobs<'a> {
         }
         let is_client = old.kind_at(index).is_client;
         // A client can't set that flag, but `gms lead --at` gives a label.
-        let is_service = requests.by_wish().get(&index).is_some_and(|request| request.is_service)
+        let is_service = requests.details().get(&index).is_some_and(|details| details.is_service)
             || is_client && candidates.iter().any(|it| it.label.is_some());
         // A client whose member goes has not chosen to stop.
         let is_stranded = is_client && (self.change.removes(&old.id) || self.is_leaving(&old.id));

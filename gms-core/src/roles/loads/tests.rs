@@ -1,6 +1,6 @@
 use super::super::testing::{Fixture, tenants};
 use super::*;
-use crate::roles::{Role, ShardsWish};
+use crate::roles::{Role, ShardsRequest};
 use crate::testing::*;
 
 /// Members that share `shards` evenly.
@@ -22,7 +22,7 @@ fn hand_over(test: &mut Fixture) -> usize {
     for role in &asked {
         let (done, (_, shard)) = (test.facts.view.turn_token(role), shard_of(&role.name).unwrap());
         let change = test.amended(&role.member().unwrap(), |m| {
-            let shards = ShardsWish { given_up: vec![shard], ..m.roles[0].shards.clone().unwrap() };
+            let shards = ShardsRequest { given_up: vec![shard], ..m.roles[0].shards.clone().unwrap() };
             (m.roles[0].done, m.roles[0].shards) = (done, Some(shards));
         });
         test.decide(change);

@@ -9,7 +9,7 @@ const LOCK: Kind = Kind { is_client: false, is_lock: true };
 
 /// Three members, one of which owns `job`, with nothing left to plan.
 fn idle() -> Fixture {
-    let mut test = Fixture::new(3, &RoleWish::new("job"));
+    let mut test = Fixture::new(3, &RoleRequest::new("job"));
     test.hear(10_000, None);
     test.decide(test.empty());
     test.hear(20_000, None);
@@ -28,8 +28,8 @@ fn planned(test: &mut Fixture, mut change: Change) -> Change {
 }
 
 fn asks_for(test: &Fixture, name: &str, kind: Kind) -> Change {
-    let wishes = vec![RoleWish::new(name), RoleWish::new("job")];
-    test.amended(&id(1), |m| m.set_requests(wishes, &[kind, Kind::default()], &Requests::default()))
+    let requests = vec![RoleRequest::new(name), RoleRequest::new("job")];
+    test.amended(&id(1), |m| m.set_requests(requests, &[kind, Kind::default()], &Requests::default()))
 }
 
 fn named(name: &str) -> Scope {

@@ -6,7 +6,7 @@ use crate::snapshot::durable::Storage;
 use crate::testing::*;
 
 fn cluster() -> Fixture {
-    Fixture::new(3, &RoleWish::new("service"))
+    Fixture::new(3, &RoleRequest::new("service"))
 }
 
 /// The change in which the run of this slot starts.
@@ -198,7 +198,7 @@ fn the_witness_has_the_newest_schedules() {
     let fresh = snapshot(&old, 1, None);
     // Both have since been in clusters that ended before they had restored anything.
     let later = |snapshot: Snapshot, by| Snapshot { token: Token(old.facts.view.token().0 + by), ..snapshot };
-    let mut new = Fixture::new(5, &RoleWish::new("service"));
+    let mut new = Fixture::new(5, &RoleRequest::new("service"));
     for (n, snapshot) in [(3, later(fresh, 1_000)), (4, later(stale, 2_000))] {
         new.install(new.amended(&id(n), |member| snapshot.advertise(member)));
         assert_eq!(Summary::of(new.facts.view.member(&id(n)).unwrap()), Some(snapshot.summary()));

@@ -19,7 +19,7 @@ use crate::model::token::Token;
 use crate::time::Timestamp;
 use crate::view::View;
 
-use super::{TurnFacts, Turns, Wanted, has_damped_owner, is_awaited, kind_of, wish_name};
+use super::{TurnFacts, Turns, Wanted, has_damped_owner, is_awaited, kind_of, request_name};
 
 /// The facts of the last pass.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -156,10 +156,11 @@ impl Turns {
         events: &mut Vec<Event>,
     ) {
         let Some(wanted) = self.roles.get_mut(role) else { return };
-        let kind = || kind_of(&self.requested, wish_name(&self.groups, role));
+        let kind = || kind_of(&self.requested, request_name(&self.groups, role));
         let before = events.len();
         wanted.follow(now, (role, kind, self.requested.get(role)), facts, safe, events);
-        let is_claimed = || self.requested.get(wish_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
+        let is_claimed =
+            || self.requested.get(request_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
         if events.len() > before && (kind() != Kind::default() || is_claimed()) {
             self.changed.insert(role.to_owned());
             if kind().is_lock {

@@ -1,4 +1,4 @@
-//! Builds the role requests ("wishes") in this member's record, its entry in the view.
+//! Builds the role requests in this member's record, its entry in the view.
 //!
 //! The record is the way to request a role, and also to release one. A request names the newest
 //! turn (term of ownership) that the member has given up, and a missing request means that all work
@@ -17,13 +17,13 @@ use crate::member::Member;
 use crate::model::roles::candidacy::Candidacy;
 use crate::model::roles::crontab::CRONTAB_PREFIX;
 use crate::model::roles::request::{
-    Kind, RoleRequest, RoleWish, ShardsWish, WISHES_MAX, shard_names, shard_of,
+    Kind, ROLE_REQUESTS_MAX, RequestDetails, RoleRequest, ShardsRequest, shard_names, shard_of,
 };
 use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::model::roles::secret::TurnKey;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::roles::limits::next_wishes_max;
+use crate::roles::limits::next_requests_max;
 use crate::time::Timestamp;
 use crate::wire::extension;
 use crate::wire::roles::v2::{self, EncodedDetails};
@@ -42,15 +42,15 @@ pub(super) struct RecordDraft {
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Pieces {
-    singles: BTreeMap<String, Request>,
-    groups: BTreeMap<String, Request>,
+    singles: BTreeMap<String, EncodedRequest>,
+    groups: BTreeMap<String, EncodedRequest>,
     updates: BTreeMap<String, Vec<u8>>,
 }
 
 /// What a record says about one role or group.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Request {
-    wish: RoleWish,
+struct EncodedRequest {
+    request: RoleRequest,
     kind: Kind,
     details: EncodedDetails,
     /// The details for a crowded record, if they differ.
@@ -79,27 +79,31 @@ impl Turns {
         }
         let Pieces { singles, groups, updates } = &self.draft.pieces;
         let mut list: Vec<_> =
-            singles.values().chain(groups.values()).map(|it| (it.wish.clone(), it)).collect();
+            singles.values().chain(groups.values()).map(|it| (it.request.clone(), it)).collect();
         if let Some(pending) = facts.pending {
-            list.retain_mut(|(wish, request)| narrow(wish, request.kind, pending));
+            list.retain_mut(|(request, encoded)| narrow(request, encoded.kind, pending));
         }
-        defer_new_wishes(&mut list, facts.view.member(&facts.me)?, next_wishes_max(facts.view, &facts.me));
+        defer_new_requests(
+            &mut list,
+            facts.view.member(&facts.me)?,
+            next_requests_max(facts.view, &facts.me),
+        );
         let is_complete = facts.pending.is_none() && list.len() == singles.len() + groups.len();
-        let (wishes, requests): (Vec<_>, Vec<_>) = list.into_iter().unzip();
-        let bytes = v2::join_requests(&choose_details(&requests), updates.values());
+        let (requests, encoded_requests): (Vec<_>, Vec<_>) = list.into_iter().unzip();
+        let bytes = v2::join_requests(&choose_details(&encoded_requests), updates.values());
         // The key for clients' release secrets travels with the request, so it costs no extra view.
-        let key = if requests.iter().any(|it| it.kind.is_client) { self.key() } else { None };
-        let is_damped = self.is_damped(now) && !wishes.is_empty();
+        let key = if encoded_requests.iter().any(|it| it.kind.is_client) { self.key() } else { None };
+        let is_damped = self.is_damped(now) && !requests.is_empty();
         self.draft.is_sent = is_complete;
-        let is_sent = wishes.len() == sent.roles.len()
+        let is_sent = requests.len() == sent.roles.len()
             && sent.is_damped() == is_damped
             && extension::find(&sent.extensions, extension::REQUESTS) == bytes.as_deref()
-            && wishes.iter().zip(&sent.roles).all(|(wish, sent)| wish.is_covered_by(sent))
+            && requests.iter().zip(&sent.roles).all(|(request, sent)| request.is_covered_by(sent))
             && sent.extension::<TurnKey>() == key;
         if is_sent {
             return None;
         }
-        let mut record = sent.with_requests(wishes, v2::with_request_bytes(&sent.extensions, None));
+        let mut record = sent.with_requests(requests, v2::with_request_bytes(&sent.extensions, None));
         record.set_extension(key.as_ref());
         record.set_damped(is_damped);
         record.extensions = v2::with_request_bytes(&record.extensions, bytes);
@@ -108,22 +112,22 @@ impl Turns {
 
     /// Returns the requests to send with a join, so that the admitting view seldom needs a
     /// correction.
-    pub(crate) fn join_requests(&self) -> Vec<RoleWish> {
+    pub(crate) fn join_requests(&self) -> Vec<RoleRequest> {
         // They must reach the view together with the mark of the damping.
         if self.damping_ends.is_some() {
             return Vec::new();
         }
         let is_able = |wanted: &Wanted| wanted.is_wanted && wanted.turn.is_none();
-        let singles = self.roles.keys().filter_map(|role| self.single_wish(role, is_able));
-        let groups = self.groups.keys().filter_map(|name| self.group_wish(name, is_able, |_, _| false));
+        let singles = self.roles.keys().filter_map(|role| self.single_request(role, is_able));
+        let groups = self.groups.keys().filter_map(|name| self.group_request(name, is_able, |_, _| false));
         // A join has no details of requests, so those with options follow after it.
         let is_bare = |requested_as: &RequestOptions| {
             requested_as.kind == Kind::default() && requested_as.options.candidate.is_plain()
         };
         singles
             .chain(groups)
-            .filter(|wish| self.requested.get(&wish.role).is_none_or(is_bare))
-            .take(WISHES_MAX)
+            .filter(|request| self.requested.get(&request.role).is_none_or(is_bare))
+            .take(ROLE_REQUESTS_MAX)
             .collect()
     }
 
@@ -135,10 +139,10 @@ impl Turns {
             return;
         };
         let names: BTreeSet<&str> =
-            stale.iter().flat_map(|role| [role.as_str(), self.wish_name(role)]).collect();
+            stale.iter().flat_map(|role| [role.as_str(), self.request_name(role)]).collect();
         for name in names {
-            let single = self.single_request(now, facts, name);
-            let group = self.group_request(now, facts, name);
+            let single = self.encode_single(now, facts, name);
+            let group = self.encode_group(now, facts, name);
             let update = self.updates.get(name).map(|update| v2::update_bytes(name, update));
             let RecordDraft { pieces, is_sent, .. } = &mut self.draft;
             *is_sent &= !replace(&mut pieces.singles, name, single);
@@ -151,9 +155,9 @@ impl Turns {
     }
 
     fn all_pieces(&self, now: Timestamp, facts: &TurnFacts<'_>) -> Pieces {
-        let by_name = |request: Request| (request.wish.role.clone(), request);
-        let singles = self.roles.keys().filter_map(|role| self.single_request(now, facts, role));
-        let groups = self.groups.keys().filter_map(|name| self.group_request(now, facts, name));
+        let by_name = |encoded: EncodedRequest| (encoded.request.role.clone(), encoded);
+        let singles = self.roles.keys().filter_map(|role| self.encode_single(now, facts, role));
+        let groups = self.groups.keys().filter_map(|name| self.encode_group(now, facts, name));
         let updates =
             self.updates.iter().map(|(role, update)| (role.clone(), v2::update_bytes(role, update)));
         Pieces {
@@ -163,33 +167,34 @@ impl Turns {
         }
     }
 
-    fn single_request(&self, now: Timestamp, facts: &TurnFacts<'_>, role: &str) -> Option<Request> {
-        Some(self.encode(self.single_wish(role, |wanted| wanted.is_able(now, facts))?))
+    fn encode_single(&self, now: Timestamp, facts: &TurnFacts<'_>, role: &str) -> Option<EncodedRequest> {
+        Some(self.encode(self.single_request(role, |wanted| wanted.is_able(now, facts))?))
     }
 
-    fn group_request(&self, now: Timestamp, facts: &TurnFacts<'_>, name: &str) -> Option<Request> {
+    fn encode_group(&self, now: Timestamp, facts: &TurnFacts<'_>, name: &str) -> Option<EncodedRequest> {
         let is_given_up =
             |role: &str, done| facts.view.turn_of(&facts.me, role).is_some_and(|turn| turn <= done);
-        Some(self.encode(self.group_wish(name, |wanted| wanted.is_able(now, facts), is_given_up)?))
+        Some(self.encode(self.group_request(name, |wanted| wanted.is_able(now, facts), is_given_up)?))
     }
 
     /// Returns the request for `role`, if this member can own it and no group covers it.
-    fn single_wish(&self, role: &str, is_able: impl Fn(&Wanted) -> bool) -> Option<RoleWish> {
-        let wanted = self.roles.get(role).filter(|wanted| is_able(wanted) && self.wish_name(role) == role)?;
-        Some(RoleWish { role: role.to_owned(), done: wanted.done, shards: None })
+    fn single_request(&self, role: &str, is_able: impl Fn(&Wanted) -> bool) -> Option<RoleRequest> {
+        let wanted =
+            self.roles.get(role).filter(|wanted| is_able(wanted) && self.request_name(role) == role)?;
+        Some(RoleRequest { role: role.to_owned(), done: wanted.done, shards: None })
     }
 
     /// Returns the request for a group. `is_given_up` says whether the view still names a turn that
     /// was given up.
-    fn group_wish(
+    fn group_request(
         &self,
         name: &str,
         is_able: impl Fn(&Wanted) -> bool,
         is_given_up: impl Fn(&str, Token) -> bool,
-    ) -> Option<RoleWish> {
+    ) -> Option<RoleRequest> {
         let group = self.groups.get(name)?;
         let mut done = Token::NONE;
-        let mut shards = ShardsWish { count: group.count, ..ShardsWish::default() };
+        let mut shards = ShardsRequest { count: group.count, ..ShardsRequest::default() };
         for (shard, role, wanted) in self.shards_of(name) {
             if !is_able(wanted) {
                 shards.busy.push(shard);
@@ -204,25 +209,26 @@ impl Turns {
             let works_on = |shard: &u16| self.roles.get(&format!("{name}/{shard}")).is_some_and(&is_able);
             shards.busy = (0..shards.count).filter(|shard| !works_on(shard)).collect();
         }
-        Some(RoleWish { role: name.to_owned(), done, shards: Some(shards) })
+        Some(RoleRequest { role: name.to_owned(), done, shards: Some(shards) })
     }
 
     /// Returns the number, name and state of each shard of `group` that this member has owned.
     fn shards_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a str, &'a Wanted)> {
-        let own = self.roles.range(shard_names(group)).filter(move |(role, _)| self.wish_name(role) == group);
+        let own =
+            self.roles.range(shard_names(group)).filter(move |(role, _)| self.request_name(role) == group);
         own.filter_map(|(role, wanted)| Some((shard_of(role)?.1, role.as_str(), wanted)))
     }
 
-    /// Adds the details to a wish.
+    /// Adds the details to a request.
     //= docs/protocol.md#ro-13
     //= docs/protocol.md#wr-10
-    fn encode(&self, wish: RoleWish) -> Request {
-        let kind = self.kind(&wish.role);
-        let mut details = RoleRequest::default();
-        if let Some(requested) = self.requested.get(&wish.role) {
+    fn encode(&self, request: RoleRequest) -> EncodedRequest {
+        let kind = self.kind(&request.role);
+        let mut details = RequestDetails::default();
+        if let Some(requested) = self.requested.get(&request.role) {
             details.is_service = requested.options.is_service;
-            details.weight = (wish.shards.is_some() && requested.weight > 1).then_some(requested.weight);
-            details.addresses = self.addresses(&wish, requested);
+            details.weight = (request.shards.is_some() && requested.weight > 1).then_some(requested.weight);
+            details.addresses = self.addresses(&request, requested);
             let candidates = requested.candidacies();
             if candidates.iter().any(|candidacy| *candidacy != Candidacy::default()) {
                 details.candidates = Some(candidates.to_vec());
@@ -234,15 +240,19 @@ impl Turns {
         let has_trouble = candidates.iter().flatten().any(|it| it.report.findings.troubles != 0);
         details.candidates = candidates.as_deref().map(shortened);
         let brief = (details.candidates != candidates).then(|| EncodedDetails::new(kind, &details));
-        Request { wish, kind, details: encoded, brief, is_described, has_trouble }
+        EncodedRequest { request, kind, details: encoded, brief, is_described, has_trouble }
     }
 
     /// Returns a request's published addresses, each with the shards and turns that it applies to.
     //= docs/protocol.md#ro-12
-    fn addresses(&self, wish: &RoleWish, requested: &RequestOptions) -> Vec<(String, Vec<(u16, Token)>)> {
-        let roles: Vec<(u16, &Wanted)> = match &wish.shards {
-            None => self.roles.get(&wish.role).map(|wanted| (0, wanted)).into_iter().collect(),
-            Some(_) => self.shards_of(&wish.role).map(|(shard, _, wanted)| (shard, wanted)).collect(),
+    fn addresses(
+        &self,
+        request: &RoleRequest,
+        requested: &RequestOptions,
+    ) -> Vec<(String, Vec<(u16, Token)>)> {
+        let roles: Vec<(u16, &Wanted)> = match &request.shards {
+            None => self.roles.get(&request.role).map(|wanted| (0, wanted)).into_iter().collect(),
+            Some(_) => self.shards_of(&request.role).map(|(shard, _, wanted)| (shard, wanted)).collect(),
         };
         let mut by_address: SmallMap<&str, Vec<(u16, Token)>> = SmallMap::new();
         for (shard, wanted) in roles {
@@ -294,30 +304,30 @@ fn shortened(candidates: &[Candidacy]) -> Vec<Candidacy> {
 /// Picks the details of each request. A view must fit into one message, so among many requests most
 /// are brief.
 //= docs/protocol.md#ro-13
-fn choose_details<'a>(requests: &[&'a Request]) -> Vec<&'a EncodedDetails> {
-    let is_crowded = requests.iter().filter(|it| it.is_described).count() > WISHES_MAX;
-    let is_crontab = |request: &Request| request.wish.role.starts_with(CRONTAB_PREFIX);
-    // Up to `WISHES_MAX` crontab roles keep their details, which are the only way for status reports
-    // to show an error in a crontab file.
-    let mut crontabs = 0..WISHES_MAX;
+fn choose_details<'a>(encoded_requests: &[&'a EncodedRequest]) -> Vec<&'a EncodedDetails> {
+    let is_crowded = encoded_requests.iter().filter(|it| it.is_described).count() > ROLE_REQUESTS_MAX;
+    let is_crontab = |encoded: &EncodedRequest| encoded.request.role.starts_with(CRONTAB_PREFIX);
+    // Up to `ROLE_REQUESTS_MAX` crontab roles keep their details, which are the only way for status
+    // reports to show an error in a crontab file.
+    let mut crontabs = 0..ROLE_REQUESTS_MAX;
     // Jobs with a trouble on their host get the places that the crontabs leave, because only the
     // detail says what went wrong there.
-    let mut troubled = requests.iter().filter(|it| is_crontab(it)).count()..WISHES_MAX;
-    let mut chosen = Vec::with_capacity(requests.len());
-    for &request in requests {
-        let keeps_all = !(is_crowded && request.is_described)
-            || (is_crontab(request) && crontabs.next().is_some())
-            || (request.has_trouble && troubled.next().is_some());
-        chosen.push(request.brief.as_ref().filter(|_| !keeps_all).unwrap_or(&request.details));
+    let mut troubled = encoded_requests.iter().filter(|it| is_crontab(it)).count()..ROLE_REQUESTS_MAX;
+    let mut chosen = Vec::with_capacity(encoded_requests.len());
+    for &encoded in encoded_requests {
+        let keeps_all = !(is_crowded && encoded.is_described)
+            || (is_crontab(encoded) && crontabs.next().is_some())
+            || (encoded.has_trouble && troubled.next().is_some());
+        chosen.push(encoded.brief.as_ref().filter(|_| !keeps_all).unwrap_or(&encoded.details));
     }
     chosen
 }
 
-/// Reduces `wish` so that it requests no more than `pending`. Returns whether anything is left.
+/// Reduces `request` so that it requests no more than `pending`. Returns whether anything is left.
 //= docs/protocol.md#ro-4
-fn narrow(wish: &mut RoleWish, kind: Kind, pending: &Member) -> bool {
-    let Some(index) = pending.request_index(wish.key()) else { return false };
-    if let (Some(shards), Some(sent)) = (&mut wish.shards, &pending.roles[index].shards) {
+fn narrow(request: &mut RoleRequest, kind: Kind, pending: &Member) -> bool {
+    let Some(index) = pending.request_index(request.key()) else { return false };
+    if let (Some(shards), Some(sent)) = (&mut request.shards, &pending.roles[index].shards) {
         if shards.count != sent.count {
             return false;
         }
@@ -330,11 +340,11 @@ fn narrow(wish: &mut RoleWish, kind: Kind, pending: &Member) -> bool {
 /// Leaves new requests beyond `limit` for a later record. Those in the view stay, because a missing
 /// request means that the work has stopped.
 //= docs/protocol.md#ro-10
-fn defer_new_wishes(list: &mut Vec<(RoleWish, &Request)>, in_view: &Member, limit: usize) {
+fn defer_new_requests(list: &mut Vec<(RoleRequest, &EncodedRequest)>, in_view: &Member, limit: usize) {
     if list.len() <= limit {
         return;
     }
-    let is_known = |wish: &RoleWish| in_view.request_index(wish.key()).is_some();
-    let mut room = list.iter().filter(|(wish, _)| is_known(wish)).count()..limit;
-    list.retain(|(wish, _)| is_known(wish) || room.next().is_some());
+    let is_known = |request: &RoleRequest| in_view.request_index(request.key()).is_some();
+    let mut room = list.iter().filter(|(request, _)| is_known(request)).count()..limit;
+    list.retain(|(request, _)| is_known(request) || room.next().is_some());
 }

@@ -57,16 +57,21 @@ impl Fixture {
         events
     }
 
-    fn wishes(&self, now: u64) -> Vec<Token> {
-        let impossible = RoleWish::new("nobody ever said this");
-        let wishes = self.turns.new_wishes(at(now), &self.facts(), &[impossible]).expect("it is news");
-        wishes.iter().map(|wish| wish.done).collect()
+    fn role_requests(&self, now: u64) -> Vec<Token> {
+        let impossible = RoleRequest::new("nobody ever said this");
+        let requests = self.turns.new_requests(at(now), &self.facts(), &[impossible]).expect("it is news");
+        requests.iter().map(|request| request.done).collect()
     }
 }
 
 impl Turns {
-    /// The wishes that are news after a record with those `told`.
-    fn new_wishes(&self, now: Timestamp, facts: &TurnFacts<'_>, told: &[RoleWish]) -> Option<Vec<RoleWish>> {
+    /// The requests that are news after a record with those `told`.
+    fn new_requests(
+        &self,
+        now: Timestamp,
+        facts: &TurnFacts<'_>,
+        told: &[RoleRequest],
+    ) -> Option<Vec<RoleRequest>> {
         let told = Member { roles: told.to_vec(), ..member(1) };
         let mut turns = Self { draft: RecordDraft::default(), ..self.clone() };
         turns.next_record(now, facts, &told).map(|record| record.roles)
@@ -91,9 +96,9 @@ fn a_turn_ends_with_its_lease_and_does_not_come_back() {
     test.lease = test.lease.map(|lease| Lease { number: 2, ..lease });
     assert_eq!(test.follow(1_200), [lost(token)], "it was without a lease for a moment");
     assert_eq!(test.follow(1_300), []);
-    assert_eq!(test.wishes(1_300), [Token::NONE], "the application may still be at work");
+    assert_eq!(test.role_requests(1_300), [Token::NONE], "the application may still be at work");
     assert_eq!(test.gives_up(token), []);
-    assert_eq!(test.wishes(1_400), [token]);
+    assert_eq!(test.role_requests(1_400), [token]);
     assert_eq!(test.follow(1_400), [], "its token is used");
     test.install(|change| change.roles.push(mine("job")));
     assert_eq!(test.follow(1_500), [acquired(test.view.token())]);
@@ -117,10 +122,10 @@ fn an_application_that_does_not_stop_has_r() {
     test.lease = None;
     assert_eq!(test.follow(2_000), [lost(token)]);
     let r = u64::try_from(test.view.timing().removal_silence().as_millis()).unwrap();
-    assert_eq!(test.wishes(1_999 + r), [Token::NONE]);
-    assert_eq!(test.wishes(2_000 + r), [], "the role goes to somebody else");
+    assert_eq!(test.role_requests(1_999 + r), [Token::NONE]);
+    assert_eq!(test.role_requests(2_000 + r), [], "the role goes to somebody else");
     test.gives_up(token);
-    assert_eq!(test.wishes(2_000 + r), [token]);
+    assert_eq!(test.role_requests(2_000 + r), [token]);
 }
 
 #[test]
@@ -131,11 +136,11 @@ fn work_of_an_earlier_incarnation_keeps_the_next_from_being_a_candidate() {
     test.turns.follow(at(1_100), None, &mut events);
     assert_eq!(events, [lost(token)]);
     let next = TurnFacts { me: id(2), ..test.facts() };
-    assert_eq!(test.turns.new_wishes(at(1_200), &next, &[]), None);
+    assert_eq!(test.turns.new_requests(at(1_200), &next, &[]), None);
     let mut turns = test.turns.clone();
     turns.give_up("job", token, &mut events);
-    let wish = RoleWish { done: token, ..RoleWish::new("job") };
-    assert_eq!(turns.new_wishes(at(1_200), &next, &[]), Some(vec![wish]));
+    let request = RoleRequest { done: token, ..RoleRequest::new("job") };
+    assert_eq!(turns.new_requests(at(1_200), &next, &[]), Some(vec![request]));
 }
 
 #[test]
@@ -144,7 +149,7 @@ fn quitting_ends_the_turn() {
     let mut events = Vec::new();
     test.turns.quit("job", &mut events);
     assert_eq!(events, [lost(token)]);
-    assert_eq!(test.wishes(1_100), []);
+    assert_eq!(test.role_requests(1_100), []);
     assert_eq!(test.follow(1_100), []);
     test.turns.take("job");
     assert_eq!(test.follow(1_200), [], "the view still names it, with the turn that it gave up");
@@ -170,13 +175,13 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     let token = test.view.token();
     assert_eq!(test.follow(1_000).len(), 2, "the group has no shard 100");
     let mut told = vec![tenants(100)];
-    let news = |test: &Fixture, told: &[RoleWish]| test.turns.new_wishes(at(1_100), &test.facts(), told);
+    let news = |test: &Fixture, told: &[RoleRequest]| test.turns.new_requests(at(1_100), &test.facts(), told);
     assert_eq!(news(&test, &told), None);
     test.turns.give_up("tenants/44", token, &mut Vec::new());
-    let wishes = news(&test, &told).expect("a shard was given up");
-    let shards = wishes[0].shards.as_ref().unwrap();
-    assert_eq!((wishes[0].done, &shards.given_up, &shards.busy), (token, &vec![44], &vec![]));
-    told = wishes;
+    let requests = news(&test, &told).expect("a shard was given up");
+    let shards = requests[0].shards.as_ref().unwrap();
+    assert_eq!((requests[0].done, &shards.given_up, &shards.busy), (token, &vec![44], &vec![]));
+    told = requests;
     assert_eq!(news(&test, &told), None);
     // Its next turn is not over, whatever the record says of the last.
     test.gets_shards(&[44]);
@@ -202,8 +207,9 @@ fn who_takes_no_more_shards_keeps_only_those_it_works_on() {
     test.turns.give_up("tenants/2", token, &mut Vec::new());
     test.gets_shards(&[3]);
     assert_eq!(test.follow(1_100), [], "a new shard reaches nobody, and the old one goes on");
-    let wishes = test.turns.new_wishes(at(1_100), &test.facts(), &[tenants(4)]).expect("it wants no more");
-    assert_eq!(wishes[0].shards.as_ref().unwrap().busy, [0, 2, 3]);
+    let requests =
+        test.turns.new_requests(at(1_100), &test.facts(), &[tenants(4)]).expect("it wants no more");
+    assert_eq!(requests[0].shards.as_ref().unwrap().busy, [0, 2, 3]);
     test.turns.take_shards("tenants", 4);
     assert_eq!(test.follow(1_200).len(), 1, "it wants them again");
 }
@@ -211,7 +217,7 @@ fn who_takes_no_more_shards_keeps_only_those_it_works_on() {
 #[test]
 //= docs/protocol.md#ro-4
 fn no_turn_begins_behind_a_withdrawal() {
-    // The application quit the role and took it again. The record without the wish is still on its way.
+    // The application quit the role and took it again. The record without the request is still on its way.
     let (test, withdrawal) = (Fixture::new(), member(1));
     let facts = TurnFacts { pending: Some(&withdrawal), ..test.facts() };
     let mut turns = test.turns.clone();
@@ -231,33 +237,38 @@ fn a_client_gets_no_unmarked_turn() {
     let kind = Kind { is_client: true, is_lock: false };
     test.turns.set_options("job", RequestOptions { kind, ..RequestOptions::default() });
     assert_eq!(test.follow(1_000), []);
-    assert_eq!(test.wishes(1_000), [test.view.token()]);
+    assert_eq!(test.role_requests(1_000), [test.view.token()]);
 }
 
 #[test]
 //= docs/protocol.md#ro-10
-fn new_wishes_never_push_an_old_one_out() {
+fn new_requests_never_push_an_old_one_out() {
     let mut test = Fixture::new();
-    let record =
-        Member { version: 1, roles: vec![RoleWish::new("job")], ..test.view.member(&id(1)).unwrap().clone() };
+    let record = Member {
+        version: 1,
+        roles: vec![RoleRequest::new("job")],
+        ..test.view.member(&id(1)).unwrap().clone()
+    };
     test.install(|change| change.updated.push(record.into()));
     (0..3_000).for_each(|n| test.turns.take(&format!("a{n}")));
-    let wishes = test.turns.new_wishes(at(1_000), &test.facts(), &[]).unwrap();
-    assert_eq!((wishes.len(), wishes[2_047].role.as_str()), (2_048, "job"));
+    let requests = test.turns.new_requests(at(1_000), &test.facts(), &[]).unwrap();
+    assert_eq!((requests.len(), requests[2_047].role.as_str()), (2_048, "job"));
 }
 
 #[test]
 //= docs/protocol.md#ro-2
 fn a_token_above_the_views_is_forgotten() {
     let (mut test, elsewhere) = (Fixture::new(), Token(1 << 40));
-    let wish = RoleWish { done: elsewhere, ..RoleWish::new("job") };
-    let record = |version, wish| Arc::new(Member { version, roles: vec![wish], ..member(1) });
+    let request = RoleRequest { done: elsewhere, ..RoleRequest::new("job") };
+    let record = |version, request| Arc::new(Member { version, roles: vec![request], ..member(1) });
     let turn = test.view.token();
     test.turns.roles.get_mut("job").unwrap().done = elsewhere;
-    test.install(|change| change.updated.push(record(1, wish)));
+    test.install(|change| change.updated.push(record(1, request)));
     assert_eq!(test.follow(1), [], "a proposer may take that record for the end of the turn");
-    assert_eq!(test.wishes(1), [turn]);
-    test.install(|change| change.updated.push(record(2, RoleWish { done: turn, ..RoleWish::new("job") })));
+    assert_eq!(test.role_requests(1), [turn]);
+    test.install(|change| {
+        change.updated.push(record(2, RoleRequest { done: turn, ..RoleRequest::new("job") }))
+    });
     test.install(|change| change.roles.push(RoleChange::owner("job", Owner::Free)));
     test.install(|change| change.roles.push(mine("job")));
     assert_eq!(test.follow(2), [acquired(test.view.token())]);

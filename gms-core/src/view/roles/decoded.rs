@@ -8,8 +8,8 @@
 //! encoded form stays authoritative: the view's digest is based on it, and it preserves data that
 //! only a later build can read.
 //!
-//! In names, a *wish* is a role request, a *mark* is a job's state, and a *turn* is one term of
-//! ownership. `Terms` is unrelated: it holds the cluster's schedule settings.
+//! In names, a *mark* is a job's state, and a *turn* is one term of ownership. `Terms` is
+//! unrelated: it holds the cluster's schedule settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,10 +114,10 @@ impl View {
 
     /// Returns the roles that some member requests with a schedule.
     pub(crate) fn scheduled_roles(&self) -> BTreeSet<&str> {
-        let wishes = self
+        let requests = self
             .records_having(Having::Roles)
             .flat_map(|m| m.roles.iter().enumerate().filter(|(position, _)| m.is_scheduled_at(*position)));
-        wishes.map(|(_, wish)| wish.role.as_str()).collect()
+        requests.map(|(_, request)| request.role.as_str()).collect()
     }
 
     /// Returns the address that the role's owner has published for its current term of ownership.
@@ -129,7 +129,7 @@ impl View {
         let owner = self.owner_record(role)?;
         let (position, shard) = owner.cover(role)?;
         let turn = (shard.unwrap_or(0), self.turn_token(self.role(role)?));
-        let addresses = &self.index.requests.of(&owner.id).by_wish().get(&position)?.addresses;
+        let addresses = &self.index.requests.of(&owner.id).details().get(&position)?.addresses;
         addresses.iter().find(|(_, turns)| turns.contains(&turn)).map(|(address, _)| address.as_str())
     }
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use crate::member::{Member, MemberId, Shortened};
 use crate::model::roles::candidacy::Candidacy;
 use crate::model::roles::job::JobUpdate;
-use crate::model::roles::request::{RoleRequest, WISHES_MAX};
+use crate::model::roles::request::{ROLE_REQUESTS_MAX, RequestDetails};
 use crate::model::roles::scope::Scope;
 
 /// The request details, such as schedules and addresses, of each member that has any.
@@ -27,7 +27,7 @@ pub(crate) struct RequestTable(Arc<BTreeMap<MemberId, Arc<Cached>>>);
 struct Cached {
     record: Arc<Member>,
     /// Shared with the versions that differ only in job updates.
-    details: Arc<OnceLock<BTreeMap<usize, RoleRequest>>>,
+    details: Arc<OnceLock<BTreeMap<usize, RequestDetails>>>,
     updates: OnceLock<BTreeMap<String, JobUpdate>>,
     /// The first newer version that this member has seen. Usually it is the one in a later view.
     successor: OnceLock<Successor>,
@@ -59,7 +59,7 @@ impl RequestTable {
     ) -> Self {
         let mut table = Arc::clone(&self.0);
         let needs_cache =
-            |record: &&Arc<Member>| !record.has_only_bare_jobs() || record.roles.len() > WISHES_MAX;
+            |record: &&Arc<Member>| !record.has_only_bare_jobs() || record.roles.len() > ROLE_REQUESTS_MAX;
         let new = records.map(|record| (&record.id, Some(record).filter(needs_cache)));
         for (id, record) in new.chain(gone.map(|id| (id, None))) {
             if let Some(record) = record {
@@ -87,10 +87,10 @@ impl RequestTable {
     pub(crate) fn named<'a, 'r>(
         &'a self,
         record: &'r Member,
-    ) -> impl Iterator<Item = (usize, &'r str, &'a RoleRequest)> {
-        let requests = self.of(&record.id).by_wish().iter();
-        requests.filter_map(|(position, request)| {
-            Some((*position, record.roles.get(*position)?.role.as_str(), request))
+    ) -> impl Iterator<Item = (usize, &'r str, &'a RequestDetails)> {
+        let requests = self.of(&record.id).details().iter();
+        requests.filter_map(|(position, details)| {
+            Some((*position, record.roles.get(*position)?.role.as_str(), details))
         })
     }
 
@@ -132,9 +132,9 @@ impl RequestTable {
 pub(crate) struct MemberRequests<'a>(Option<&'a Cached>);
 
 impl<'a> MemberRequests<'a> {
-    /// The details of each wish that has any, by its index in the record.
-    pub(crate) fn by_wish(self) -> &'a BTreeMap<usize, RoleRequest> {
-        static NONE: BTreeMap<usize, RoleRequest> = BTreeMap::new();
+    /// The details of each request that has any, by its index in the record.
+    pub(crate) fn details(self) -> &'a BTreeMap<usize, RequestDetails> {
+        static NONE: BTreeMap<usize, RequestDetails> = BTreeMap::new();
         self.0.map_or(&NONE, |it| it.details.get_or_init(|| it.record.decode_details()))
     }
 
@@ -144,10 +144,10 @@ impl<'a> MemberRequests<'a> {
         self.0.map_or(&NONE, |it| it.updates.get_or_init(|| it.record.decode_updates()))
     }
 
-    /// Returns the candidates behind the wish at `index`. A wish without details has one default
-    /// candidate.
+    /// Returns the candidates behind the request at `index`. A request without details has one
+    /// default candidate.
     pub(crate) fn candidates(self, index: usize) -> &'a [Candidacy] {
         static BARE: [Candidacy; 1] = [Candidacy::BARE];
-        self.by_wish().get(&index).and_then(|request| request.candidates.as_deref()).unwrap_or(&BARE)
+        self.details().get(&index).and_then(|details| details.candidates.as_deref()).unwrap_or(&BARE)
     }
 }

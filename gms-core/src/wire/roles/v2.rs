@@ -2,11 +2,11 @@
 //!
 //! The layout of those types is fixed, so the data goes into two existing places.
 //!
-//! The first is a member's *record*, its entry in the membership view. A record lists the roles
-//! that the member wants to own (its *wishes*), and has *extensions*, which are numbered byte
-//! strings. Extension 1 holds one byte of flags per wish, followed by attributes: a weight, an
-//! address, a candidate (a description of a would-be owner) or a job update. Each attribute has the
-//! layout `wish index (2), tag (1), length (2), value`.
+//! The first is a member's *record*, its entry in the membership view. A record lists the member's
+//! *requests* for roles, and has *extensions*, which are numbered byte strings. Extension 1 holds
+//! one byte of flags per request, followed by attributes: a weight, an address, a candidate (a
+//! description of a would-be owner) or a job update. Each attribute has the layout `request index
+//! (2), tag (1), length (2), value`.
 //!
 //! The second is the view's table of roles (jobs, locks and shards). A job's state, or *mark*
 //! ([`RoleMark`]), is encoded in the name of a hidden row: `NUL, role, NUL, class letter, state`.
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use crate::model::roles::job::{Class, JobUpdate, RoleMark, Terms};
 use crate::model::roles::options::{is_address, is_schedule};
-use crate::model::roles::request::{Kind, RoleRequest};
+use crate::model::roles::request::{Kind, RequestDetails};
 use crate::model::token::Token;
 use crate::wire::decode::{read_value, value_bytes};
 use crate::wire::extension::{Numbered, REQUESTS, find};
@@ -31,7 +31,7 @@ pub(crate) use touched::RawRequests;
 
 const FLAG_CLIENT: u8 = 1;
 const FLAG_LOCK: u8 = 2;
-/// The wish has an explicit list of candidates, which may be empty.
+/// The request has an explicit list of candidates, which may be empty.
 const FLAG_DESCRIBED: u8 = 4;
 const FLAG_SCHEDULED: u8 = 8;
 const FLAG_SERVICE: u8 = 16;
@@ -39,23 +39,23 @@ const ATTRIBUTE_WEIGHT: u8 = 1;
 const ATTRIBUTE_ADDRESS: u8 = 2;
 const ATTRIBUTE_CANDIDATE: u8 = 3;
 const ATTRIBUTE_UPDATE: u8 = 4;
-/// The wish index of an attribute that belongs to no wish.
-const NO_WISH: usize = 0xFFFF;
+/// The request index of an attribute that belongs to no request.
+const NO_REQUEST: usize = 0xFFFF;
 
-/// Returns the flags that a record has stored, and those of any wish beyond them.
+/// Returns the flags that a record has stored, and those of any request beyond them.
 fn stored_flags(extensions: &[Numbered]) -> (&[u8], u8) {
     // If the flags are cut short, assume a client. That is the safe side: the cluster then expects
     // that the work may outlive the member.
     find(extensions, REQUESTS).map_or((&[][..], 0), |bytes| (bytes, FLAG_CLIENT))
 }
 
-/// Returns the flags of each wish. The caller knows where they end.
+/// Returns the flags of each request. The caller knows where they end.
 fn flags(extensions: &[Numbered]) -> impl Iterator<Item = u8> {
     let (stored, missing) = stored_flags(extensions);
     stored.iter().copied().chain(std::iter::repeat(missing))
 }
 
-/// Reads whether the wish at this index comes from an external client, and whether it is for a
+/// Reads whether the request at this index comes from an external client, and whether it is for a
 /// lock.
 pub(crate) fn read_kind(extensions: &[Numbered], index: usize) -> Kind {
     let (stored, missing) = stored_flags(extensions);
@@ -73,11 +73,11 @@ pub(crate) fn has_any_requests(extensions: &[Numbered]) -> bool {
     find(extensions, REQUESTS).is_some()
 }
 
-/// Decodes the details of each wish that has any, in a record that has this many `wishes`.
+/// Decodes the details of each request that has any, in a record that has this many `request_count`.
 //= docs/protocol.md#wr-10
-pub(crate) fn read_details(extensions: &[Numbered], wishes: usize) -> BTreeMap<usize, RoleRequest> {
-    let mut details = BTreeMap::<usize, RoleRequest>::new();
-    for (index, flags) in flags(extensions).take(wishes).enumerate() {
+pub(crate) fn read_details(extensions: &[Numbered], request_count: usize) -> BTreeMap<usize, RequestDetails> {
+    let mut details = BTreeMap::<usize, RequestDetails>::new();
+    for (index, flags) in flags(extensions).take(request_count).enumerate() {
         if flags & FLAG_DESCRIBED != 0 {
             details.entry(index).or_default().candidates = Some(Vec::new());
         }
@@ -85,8 +85,10 @@ pub(crate) fn read_details(extensions: &[Numbered], wishes: usize) -> BTreeMap<u
             details.entry(index).or_default().is_service = true;
         }
     }
-    for (index, number, value) in attributes(extensions, wishes) {
-        if index < wishes && matches!(number, ATTRIBUTE_WEIGHT | ATTRIBUTE_ADDRESS | ATTRIBUTE_CANDIDATE) {
+    for (index, number, value) in attributes(extensions, request_count) {
+        if index < request_count
+            && matches!(number, ATTRIBUTE_WEIGHT | ATTRIBUTE_ADDRESS | ATTRIBUTE_CANDIDATE)
+        {
             read_attribute(details.entry(index).or_default(), number, value);
         }
     }
@@ -94,25 +96,28 @@ pub(crate) fn read_details(extensions: &[Numbered], wishes: usize) -> BTreeMap<u
 }
 
 /// Decodes the job updates, by role.
-pub(crate) fn read_updates(extensions: &[Numbered], wishes: usize) -> BTreeMap<String, JobUpdate> {
-    let updates = attributes(extensions, wishes).filter(|(_, number, _)| *number == ATTRIBUTE_UPDATE);
+pub(crate) fn read_updates(extensions: &[Numbered], request_count: usize) -> BTreeMap<String, JobUpdate> {
+    let updates = attributes(extensions, request_count).filter(|(_, number, _)| *number == ATTRIBUTE_UPDATE);
     updates.filter_map(|(.., value)| read_update(value)).collect()
 }
 
-/// Whether [`read_details`] returns the same for two records that both have this many `wishes`.
-pub(crate) fn has_same_details(one: &[Numbered], other: &[Numbered], wishes: usize) -> bool {
+/// Whether [`read_details`] returns the same for two records that both have this many `request_count`.
+pub(crate) fn has_same_details(one: &[Numbered], other: &[Numbered], request_count: usize) -> bool {
     let is_detail = |attribute: &(usize, u8, &[u8])| attribute.1 != ATTRIBUTE_UPDATE;
-    flags(one).take(wishes).eq(flags(other).take(wishes))
-        && attributes(one, wishes).filter(is_detail).eq(attributes(other, wishes).filter(is_detail))
+    flags(one).take(request_count).eq(flags(other).take(request_count))
+        && attributes(one, request_count)
+            .filter(is_detail)
+            .eq(attributes(other, request_count).filter(is_detail))
 }
 
-/// Returns the wish index, tag and value of each attribute.
-fn attributes(extensions: &[Numbered], wishes: usize) -> impl Iterator<Item = (usize, u8, &[u8])> {
-    let mut unread = find(extensions, REQUESTS).and_then(|bytes| bytes.get(wishes..)).unwrap_or_default();
+/// Returns the request index, tag and value of each attribute.
+fn attributes(extensions: &[Numbered], request_count: usize) -> impl Iterator<Item = (usize, u8, &[u8])> {
+    let mut unread =
+        find(extensions, REQUESTS).and_then(|bytes| bytes.get(request_count..)).unwrap_or_default();
     std::iter::from_fn(move || next_attribute(&mut unread))
 }
 
-/// Consumes one attribute, and returns its wish index, tag and value.
+/// Consumes one attribute, and returns its request index, tag and value.
 fn next_attribute<'a>(unread: &mut &'a [u8]) -> Option<(usize, u8, &'a [u8])> {
     let ([index @ .., number, high, low], rest) = unread.split_first_chunk::<5>()?;
     let (value, rest) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())?;
@@ -120,17 +125,17 @@ fn next_attribute<'a>(unread: &mut &'a [u8]) -> Option<(usize, u8, &'a [u8])> {
     Some((u16::from_be_bytes(*index).into(), *number, value))
 }
 
-fn read_attribute(request: &mut RoleRequest, number: u8, value: &[u8]) {
+fn read_attribute(details: &mut RequestDetails, number: u8, value: &[u8]) {
     match number {
         ATTRIBUTE_WEIGHT => {
-            request.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1))
+            details.weight = value.first_chunk().map(|weight| u16::from_be_bytes(*weight).max(1))
         }
-        ATTRIBUTE_ADDRESS => request.addresses.extend(read_address(value)),
+        ATTRIBUTE_ADDRESS => details.addresses.extend(read_address(value)),
         _ => {
             let candidate = v3::read_candidate(value);
             let candidate =
                 candidate.filter(|candidate| candidate.schedule.as_deref().is_none_or(is_schedule));
-            request.candidates.get_or_insert_default().extend(candidate);
+            details.candidates.get_or_insert_default().extend(candidate);
         }
     }
 }
@@ -156,7 +161,8 @@ pub(crate) fn read_update(value: &[u8]) -> Option<(String, JobUpdate)> {
     Some((str::from_utf8(parts.next()?).ok()?.to_owned(), v3::read_update(parts.next()?)?))
 }
 
-/// The flags and attributes of one wish. They lack its index, so they stay valid as other wishes come and go.
+/// The flags and attributes of one request. They lack its index, so they stay valid as other requests come
+/// and go.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct EncodedDetails {
     flags: u8,
@@ -166,36 +172,41 @@ pub(crate) struct EncodedDetails {
 }
 
 impl EncodedDetails {
-    pub(crate) fn new(kind: Kind, request: &RoleRequest) -> Self {
+    pub(crate) fn new(kind: Kind, details: &RequestDetails) -> Self {
         let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
-        let is_scheduled = request.candidates.iter().flatten().any(|candidate| candidate.schedule.is_some());
+        let is_scheduled = details.candidates.iter().flatten().any(|candidate| candidate.schedule.is_some());
         let flags = flag(kind.is_client, FLAG_CLIENT)
             | flag(kind.is_lock, FLAG_LOCK)
-            | flag(request.candidates.is_some(), FLAG_DESCRIBED)
+            | flag(details.candidates.is_some(), FLAG_DESCRIBED)
             | flag(is_scheduled, FLAG_SCHEDULED)
-            | flag(request.is_service, FLAG_SERVICE);
+            | flag(details.is_service, FLAG_SERVICE);
         let mut attributes = Vec::new();
-        if let Some(weight) = request.weight {
-            write_attribute(&mut attributes, NO_WISH, ATTRIBUTE_WEIGHT, &weight.to_be_bytes());
+        if let Some(weight) = details.weight {
+            write_attribute(&mut attributes, NO_REQUEST, ATTRIBUTE_WEIGHT, &weight.to_be_bytes());
         }
-        for (address, turns) in &request.addresses {
+        for (address, turns) in &details.addresses {
             let mut value = vec![u8::try_from(address.len()).expect("addresses are checked on the way in")];
             value.extend(address.bytes());
             for (shard, token) in turns {
                 value.extend(shard.to_be_bytes().into_iter().chain(token.0.to_be_bytes()));
             }
-            write_attribute(&mut attributes, NO_WISH, ATTRIBUTE_ADDRESS, &value);
+            write_attribute(&mut attributes, NO_REQUEST, ATTRIBUTE_ADDRESS, &value);
         }
         let mut candidates = Vec::new();
-        for candidate in request.candidates.iter().flatten() {
-            write_attribute(&mut candidates, NO_WISH, ATTRIBUTE_CANDIDATE, &v3::candidate_bytes(candidate));
+        for candidate in details.candidates.iter().flatten() {
+            write_attribute(
+                &mut candidates,
+                NO_REQUEST,
+                ATTRIBUTE_CANDIDATE,
+                &v3::candidate_bytes(candidate),
+            );
         }
         Self { flags, attributes, candidates }
     }
 }
 
-/// Builds the request extension from the `details` of each wish, and `updates` from [`update_bytes`].
-/// Returns `None` if there are no flags or attributes.
+/// Builds the request extension from the `details` of each request, and `updates` from
+/// [`update_bytes`]. Returns `None` if there are no flags or attributes.
 pub(crate) fn join_requests<'a>(
     details: &[&EncodedDetails],
     updates: impl Iterator<Item = &'a Vec<u8>>,
@@ -210,7 +221,7 @@ pub(crate) fn join_requests<'a>(
         }
     }
     for update in updates {
-        write_attribute(&mut bytes, NO_WISH, ATTRIBUTE_UPDATE, update);
+        write_attribute(&mut bytes, NO_REQUEST, ATTRIBUTE_UPDATE, update);
     }
     bytes.iter().any(|byte| *byte != 0).then_some(bytes)
 }
@@ -222,7 +233,7 @@ pub(crate) fn with_request_bytes(extensions: &[Numbered], requests: Option<Vec<u
 }
 
 fn write_attribute(bytes: &mut Vec<u8>, index: usize, number: u8, value: &[u8]) {
-    let short = |n: usize| u16::try_from(n).expect("wishes and shards are limited").to_be_bytes();
+    let short = |n: usize| u16::try_from(n).expect("requests and shards are limited").to_be_bytes();
     bytes.extend(short(index));
     bytes.push(number);
     bytes.extend(short(value.len()));

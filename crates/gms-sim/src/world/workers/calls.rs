@@ -20,7 +20,7 @@ use crate::jobs::Server;
 use crate::network::Host;
 use crate::scenario::Via;
 
-use super::{News, WORKER_CLAIMS, Wish, WorkerItem, World};
+use super::{News, WORKER_CLAIMS, WantedRole, WorkerItem, World};
 
 /// The least time that a message takes between a worker and a member.
 const TRANSIT: Duration = Duration::from_micros(50);
@@ -100,7 +100,13 @@ impl World {
         Ok(status)
     }
 
-    pub(super) fn serve_request(&mut self, number: usize, host: Host, request: Request, opens: Option<Wish>) {
+    pub(super) fn serve_request(
+        &mut self,
+        number: usize,
+        host: Host,
+        request: Request,
+        opens: Option<WantedRole>,
+    ) {
         let Some(index) = self.resident(host) else {
             return self.reply(number, host, request.id, unavailable());
         };
@@ -116,7 +122,9 @@ impl World {
             }
             call => {
                 let answer = match (call, opens) {
-                    (Call::Open(id, ..), Some(wish)) => self.open_for(number, index, *id, wish),
+                    (Call::Open(id, ..), Some(role_request)) => {
+                        self.open_for(number, index, *id, role_request)
+                    }
                     _ => self.call_for(number, index, call.clone()),
                 };
                 self.reply(number, host, request.id, answer);
@@ -129,7 +137,7 @@ impl World {
         self.serve_waiting(number, host);
     }
 
-    fn open_for(&mut self, number: usize, index: usize, id: ClaimId, (role, options): Wish) -> Reply {
+    fn open_for(&mut self, number: usize, index: usize, id: ClaimId, (role, options): WantedRole) -> Reply {
         let is_own = self.daemon(number).via == Via::OwnMember;
         let (process, claim) = (&mut self.processes[index], ClaimId(global(number, id.0)));
         let (host, now) = (process.host, process.clock.local(self.now));

@@ -113,8 +113,8 @@ impl Clients {
         // Each call to `release` visits all turns of its claim, so make one call per claim.
         let mut by_claim: SmallMap<ClaimId, Vec<(String, Token)>> = SmallMap::new();
         for turn in turns {
-            // `wish_name` is the name under which the role was requested: for a shard, its group.
-            let queue = self.queues.get(node.turns().wish_name(&turn.role));
+            // `request_name` is the name under which the role was requested: for a shard, its group.
+            let queue = self.queues.get(node.turns().request_name(&turn.role));
             if let Some(&id) = queue.and_then(|queue| queue.holders.get(&turn.role))
                 && node.turns().key.is_some_and(|key| key.verifies(turn))
             {

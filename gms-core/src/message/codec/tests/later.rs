@@ -12,7 +12,7 @@ use crate::model::roles::job::{
     Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
     Terms,
 };
-use crate::model::roles::request::{Kind, RoleRequest};
+use crate::model::roles::request::{Kind, RequestDetails};
 use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Snapshot, Summary};
@@ -35,7 +35,7 @@ pub(super) fn lines() -> String {
 fn version_4() -> Vec<String> {
     let header = Header { wire: WireVersion(4), ..header() };
     let base = Member {
-        roles: (10..40).map(|n| RoleWish::new(format!("job-{n}"))).collect(),
+        roles: (10..40).map(|n| RoleRequest::new(format!("job-{n}"))).collect(),
         extensions: vec![(200, vec![1; 40])],
         version: 5,
         build: "build".into(),
@@ -145,14 +145,14 @@ fn extensions() -> Vec<Example> {
         ..Report::default()
     };
     let (label, schedule) = (Some("label".into()), Some("@daily".into()));
-    let request = RoleRequest {
+    let request = RequestDetails {
         weight: Some(4),
         addresses: vec![("address".into(), vec![(5, Token(6))])],
         candidates: Some(vec![Candidacy { label, priority: -7, preempts: true, schedule, report }]),
         is_service: false,
     };
     let kinds = [Kind { is_client: true, is_lock: false }, Kind { is_client: false, is_lock: true }];
-    let requests = Requests { by_wish: [(0, request)].into(), ..Requests::default() };
+    let requests = Requests { details: [(0, request)].into(), ..Requests::default() };
     let summary =
         Summary { token: Token(8), timing: message_of_seed(1), wire: WireVersion(3), has_schedules: true };
     let mut all = Vec::new();

@@ -18,7 +18,7 @@ fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option
             (None, role) => next.push(role?),
         }
     }
-    let wanted: BTreeSet<_> = view.records().flat_map(|m| &m.roles).map(|wish| &*wish.role).collect();
+    let wanted: BTreeSet<_> = view.records().flat_map(|m| &m.roles).map(|request| &*request.role).collect();
     let is_wanted = |name| wanted.contains(name) || shard_of(name).is_some_and(|it| wanted.contains(it.0));
     let mut next: Vec<_> =
         next.iter().filter(|row| row.owner != Owner::Free || is_wanted(&row.name)).cloned().collect();
@@ -35,7 +35,7 @@ fn some_name(rng: &mut Rng) -> String {
     }
 }
 
-/// Mostly one that fits, with new wishes of one member, and sometimes the same role twice.
+/// Mostly one that fits, with new requests of one member, and sometimes the same role twice.
 fn some_change(view: &View, rng: &mut Rng) -> Change {
     let mut change = Change::empty(view, id(0));
     let mut record = view.member(&id(rng.u8(..4))).unwrap().clone();
@@ -43,7 +43,7 @@ fn some_change(view: &View, rng: &mut Rng) -> Change {
     record.drains = rng.u8(..4) == 0;
     let names: BTreeSet<_> = (0..rng.u8(..60) >> rng.u8(..5)).map(|_| some_name(rng)).collect();
     record.roles =
-        names.into_iter().map(RoleWish::new).chain((rng.u8(..3) == 0).then(|| tenants(9))).collect();
+        names.into_iter().map(RoleRequest::new).chain((rng.u8(..3) == 0).then(|| tenants(9))).collect();
     change.updated.push(Arc::new(record));
     for _ in 0..rng.u8(..40) >> rng.u8(..5) {
         let again = change.roles.last().filter(|_| rng.u8(..20) == 0).map(|last| last.role.clone());

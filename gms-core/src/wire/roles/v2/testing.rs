@@ -2,19 +2,19 @@
 
 use super::*;
 use crate::member::Member;
-use crate::model::roles::request::RoleWish;
+use crate::model::roles::request::RoleRequest;
 
-/// The role data that a member's record carries in addition to its list of wishes.
+/// The role data that a member's record carries in addition to its list of requests.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Requests {
-    pub(crate) by_wish: BTreeMap<usize, RoleRequest>,
+    pub(crate) details: BTreeMap<usize, RequestDetails>,
     pub(crate) updates: BTreeMap<String, JobUpdate>,
 }
 
 pub(crate) fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
-    let bare = RoleRequest::default();
+    let bare = RequestDetails::default();
     let encode = |(index, kind): (usize, &Kind)| {
-        EncodedDetails::new(*kind, requests.by_wish.get(&index).unwrap_or(&bare))
+        EncodedDetails::new(*kind, requests.details.get(&index).unwrap_or(&bare))
     };
     let details: Vec<_> = kinds.iter().enumerate().map(encode).collect();
     let updates: Vec<_> = requests.updates.iter().map(|(role, update)| update_bytes(role, update)).collect();
@@ -27,9 +27,14 @@ pub(crate) fn write_requests(extensions: &mut Vec<Numbered>, kinds: &[Kind], req
 
 impl Member {
     /// Replaces all role requests. `kinds` must have one entry for each.
-    pub(crate) fn set_requests(&mut self, wishes: Vec<RoleWish>, kinds: &[Kind], requests: &Requests) {
-        assert_eq!(wishes.len(), kinds.len());
-        self.roles = wishes;
+    pub(crate) fn set_requests(
+        &mut self,
+        role_requests: Vec<RoleRequest>,
+        kinds: &[Kind],
+        requests: &Requests,
+    ) {
+        assert_eq!(role_requests.len(), kinds.len());
+        self.roles = role_requests;
         write_requests(&mut self.extensions, kinds, requests);
     }
 }

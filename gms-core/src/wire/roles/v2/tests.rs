@@ -22,8 +22,8 @@ fn sent(view: &View) -> View {
     }
 }
 
-fn only(request: RoleRequest) -> Requests {
-    Requests { by_wish: BTreeMap::from([(0, request)]), ..Requests::default() }
+fn only(request: RequestDetails) -> Requests {
+    Requests { details: BTreeMap::from([(0, request)]), ..Requests::default() }
 }
 
 fn with_bytes(bytes: &[u8]) -> impl FnOnce(&mut Member) {
@@ -33,7 +33,7 @@ fn with_bytes(bytes: &[u8]) -> impl FnOnce(&mut Member) {
 #[test]
 //= docs/protocol.md#wr-10
 fn role_marks_are_hidden_rows() {
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
     let mark = format!("\0job\0{}", "x".repeat(200));
     test.install(Change { roles: vec![RoleChange::owner(&mark, Owner::Blocked)], ..test.empty() });
     test.hear(60_000, None);
@@ -46,10 +46,11 @@ fn role_marks_are_hidden_rows() {
 #[test]
 //= docs/protocol.md#wr-10
 fn unknown_and_broken_notes_are_skipped() {
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
     test.install(Change { roles: vec![RoleChange::owner("job", Owner::Member(id(1)))], ..test.empty() });
     let token = test.facts.view.token();
-    let request = RoleRequest { addresses: vec![("a".into(), vec![(0, token)])], ..RoleRequest::default() };
+    let request =
+        RequestDetails { addresses: vec![("a".into(), vec![(0, token)])], ..RequestDetails::default() };
     let mut bytes = request_bytes(&[Kind { is_client: true, is_lock: true }], &only(request)).unwrap();
     assert_eq!(bytes, [&b"\x03\0\0\x02\0\x0c\x01a\0\0"[..], &token.0.to_be_bytes()].concat());
     bytes.splice(1..1, *b"\0\0\x63\0\x01x");
@@ -63,11 +64,11 @@ fn unknown_and_broken_notes_are_skipped() {
 #[test]
 //= docs/protocol.md#wr-10
 fn candidates_keep_their_bytes() {
-    let mut test = Fixture::new(3, &RoleWish::new("job"));
+    let mut test = Fixture::new(3, &RoleRequest::new("job"));
     test.install(Change { roles: vec![RoleChange::owner("job", Owner::Free)], ..test.empty() });
     [1, 2].into_iter().for_each(|n| test.install(test.amended(&id(n), |m| m.roles.clear())));
     let said = Candidacy { priority: -2, schedule: Some("s".into()), ..Candidacy::default() };
-    let request = RoleRequest { candidates: Some(vec![said.clone()]), ..RoleRequest::default() };
+    let request = RequestDetails { candidates: Some(vec![said.clone()]), ..RequestDetails::default() };
     let mut bytes = request_bytes(&[Kind::default()], &only(request)).unwrap();
     assert_eq!(bytes, b"\x0c\0\0\x03\0\x0c\0\x03\0\x01\x01s\0\0\0\0\0\0");
     test.install(test.amended(&id(0), with_bytes(&bytes)));
@@ -79,17 +80,17 @@ fn candidates_keep_their_bytes() {
 }
 
 #[test]
-fn no_wish_passes_for_the_state_of_a_job() {
-    let test = Fixture::new(3, &RoleWish::new("job"));
+fn no_request_passes_for_the_state_of_a_job() {
+    let test = Fixture::new(3, &RoleRequest::new("job"));
     for (name, is_refused) in [("\0job", true), ("\0job\0", true), ("jobs", false)] {
-        let change = test.amended(&id(1), |m| m.roles.push(RoleWish::new(name)));
+        let change = test.amended(&id(1), |m| m.roles.push(RoleRequest::new(name)));
         assert_eq!(test.facts.view.apply(&change).is_err(), is_refused, "{name:?}");
     }
 }
 
 #[test]
 fn only_requests_may_be_large() {
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
     let extensions = vec![(REQUESTS, vec![7; 100_000])];
     let other = test.amended(&id(1), |m| m.extensions = vec![(STORED_STAMP, vec![7; 65])]);
     assert!(test.facts.view.apply(&other).is_err());
@@ -101,16 +102,16 @@ fn only_requests_may_be_large() {
 //= docs/protocol.md#wr-10
 fn a_service_costs_one_flag() {
     let (requests, mut extensions) =
-        (only(RoleRequest { is_service: true, ..RoleRequest::default() }), Vec::new());
+        (only(RequestDetails { is_service: true, ..RequestDetails::default() }), Vec::new());
     write_requests(&mut extensions, &[Kind::default()], &requests);
     assert_eq!(extensions, [(1, vec![16])]);
-    assert_eq!(read_details(&extensions, 1), requests.by_wish);
+    assert_eq!(read_details(&extensions, 1), requests.details);
 }
 
 #[test]
 fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
-    let mut requests = only(RoleRequest { weight: Some(3), ..RoleRequest::default() });
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
+    let mut requests = only(RequestDetails { weight: Some(3), ..RequestDetails::default() });
     requests.updates.insert("job".into(), JobUpdate { forget: true, ..JobUpdate::default() });
     for n in [1, 3] {
         test.install(
@@ -130,13 +131,13 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
     let change = Change { roles: remember(&before, "a", 2), left: vec![id(3)], ..test.empty() };
     let after = before.apply(&change).unwrap();
     let decoded = [1, 3].map(|n| after.requests().of(&id(n)));
-    let decoded = decoded.map(|it| Requests { by_wish: it.by_wish().clone(), updates: it.updates().clone() });
+    let decoded = decoded.map(|it| Requests { details: it.details().clone(), updates: it.updates().clone() });
     assert_eq!(decoded, [requests, Requests::default()]);
     assert_eq!(
         after.role_marks().map(|(role, it)| (role, it.since_ms)).collect::<Vec<_>>(),
         [("a", 2)].into_iter().chain(others.iter().map(|role| (role.as_str(), 1))).collect::<Vec<_>>()
     );
-    assert!(std::ptr::eq(before.requests().of(&id(1)).by_wish(), after.requests().of(&id(1)).by_wish()));
+    assert!(std::ptr::eq(before.requests().of(&id(1)).details(), after.requests().of(&id(1)).details()));
     assert!(std::ptr::eq(before.remembered_job("b199").unwrap(), after.remembered_job("b199").unwrap()));
     assert_eq!(sent(&after), after);
 }
@@ -189,7 +190,7 @@ fn fields_keep_their_bytes_and_unknown_ones_pass() {
     assert_eq!((progress.last.unwrap().1, progress.running.unwrap().stops), (Outcome::Missed, 3));
     assert_eq!(job_row(role, class, &mark), row);
 
-    let mut test = Fixture::new(4, &RoleWish::new("job"));
+    let mut test = Fixture::new(4, &RoleRequest::new("job"));
     let rows = [terms_row(Terms::default()), row].map(|row| RoleChange::owner(row, Owner::Blocked));
     test.install(Change { roles: rows.into(), ..test.empty() });
     assert_eq!(sent(&test.facts.view).role_marks().collect::<Vec<_>>(), [("job", mark)]);

@@ -3,10 +3,10 @@
 //! A record may describe two thousand jobs, and each use of a lock changes it. Decoding both versions
 //! would cost far more than the lock.
 //!
-//! The hard case is that an attribute names its wish by index, so a new lock renumbers the jobs after
-//! it. A job's attributes are therefore compared by its place among the jobs.
+//! The hard case is that an attribute names its request by index, so a new lock renumbers the jobs
+//! after it. A job's attributes are therefore compared by its place among the jobs.
 
-use crate::model::roles::request::RoleWish;
+use crate::model::roles::request::RoleRequest;
 use crate::model::roles::scope::{Scope, unmatched};
 use crate::model::token::Token;
 
@@ -15,8 +15,8 @@ use super::{ATTRIBUTE_UPDATE, FLAG_LOCK, Numbered, attributes, flags};
 /// A record's requests, sorted into what may differ by name and what must be equal.
 #[derive(Default)]
 pub(crate) struct RawRequests<'a> {
-    /// The wishes that are not for locks, with their flags.
-    jobs: Vec<(&'a RoleWish, u8)>,
+    /// The requests that are not for locks, with their flags.
+    jobs: Vec<(&'a RoleRequest, u8)>,
     /// Their attributes: the place in `jobs`, the tag and the value.
     job_attributes: Vec<(usize, u8, &'a [u8])>,
     locks: Vec<(&'a str, Token, u8)>,
@@ -25,26 +25,26 @@ pub(crate) struct RawRequests<'a> {
 }
 
 impl<'a> RawRequests<'a> {
-    pub(crate) fn new(wishes: &'a [RoleWish], extensions: &'a [Numbered]) -> Self {
+    pub(crate) fn new(requests: &'a [RoleRequest], extensions: &'a [Numbered]) -> Self {
         let mut raw = Self::default();
-        raw.jobs.reserve(wishes.len());
-        raw.job_attributes.reserve(wishes.len());
-        // For each wish: its place in `jobs`, or `None` for a lock.
-        let mut places = Vec::with_capacity(wishes.len());
-        for (wish, flags) in wishes.iter().zip(flags(extensions)) {
-            if flags & FLAG_LOCK != 0 && wish.shards.is_none() {
+        raw.jobs.reserve(requests.len());
+        raw.job_attributes.reserve(requests.len());
+        // For each request: its place in `jobs`, or `None` for a lock.
+        let mut places = Vec::with_capacity(requests.len());
+        for (request, flags) in requests.iter().zip(flags(extensions)) {
+            if flags & FLAG_LOCK != 0 && request.shards.is_none() {
                 places.push(None);
-                raw.locks.push((&wish.role, wish.done, flags));
+                raw.locks.push((&request.role, request.done, flags));
             } else {
                 places.push(Some(raw.jobs.len()));
-                raw.jobs.push((wish, flags));
+                raw.jobs.push((request, flags));
             }
         }
-        for (index, tag, value) in attributes(extensions, wishes.len()) {
+        for (index, tag, value) in attributes(extensions, requests.len()) {
             match places.get(index) {
                 _ if tag == ATTRIBUTE_UPDATE => raw.updates.push(value),
                 Some(Some(place)) => raw.job_attributes.push((*place, tag, value)),
-                Some(None) => raw.lock_attributes.push((&wishes[index].role, tag, value)),
+                Some(None) => raw.lock_attributes.push((&requests[index].role, tag, value)),
                 // Readers skip it too.
                 None => {}
             }

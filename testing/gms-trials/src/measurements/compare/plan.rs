@@ -308,8 +308,8 @@ fn without_heavy(mut scenarios: Vec<Scenario>, args: &CompareArgs, notes: &mut V
 
 /// Returns the other systems that are both requested and available.
 fn peers(args: &CompareArgs, notes: &mut Vec<String>) -> Result<Vec<Peer>, Failure> {
-    let is_wished = |peer: &Peer| args.peers.as_ref().is_none_or(|list| list.contains(&Some(*peer)));
-    let mut peers: Vec<Peer> = Peer::ALL.into_iter().filter(is_wished).collect();
+    let is_requested = |peer: &Peer| args.peers.as_ref().is_none_or(|list| list.contains(&Some(*peer)));
+    let mut peers: Vec<Peer> = Peer::ALL.into_iter().filter(is_requested).collect();
     if lacks_serf(&peers) {
         if args.peers.is_some() {
             return Err(Failure::Usage(
