@@ -79,8 +79,8 @@ fn one_frame(bytes: &[u8]) {
 
 /// Asks a view what an application can ask about roles. That reads the bytes inside its records and rows.
 pub fn read_jobs(view: &View) {
-    for (role, mark) in view.role_marks() {
-        black_box((view.schedule_conflict(role, mark.schedule.as_deref()), view.role_mark(role)));
+    for (role, record) in view.job_records() {
+        black_box((view.schedule_conflict(role, record.schedule.as_deref()), view.role_mark(role)));
     }
     for name in view.job_names() {
         black_box((

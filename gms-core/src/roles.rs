@@ -37,7 +37,7 @@ pub use crate::model::roles::candidacy::{Candidacy, Findings, Report, Unfit};
 pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
 pub use crate::model::roles::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use crate::model::roles::job::{
-    Action, Cause, Entry, Gap, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
+    Action, Cause, Entry, Gap, JobRecord, Notice, Order, Outcome, Progress, Retry, Run,
 };
 pub use crate::model::roles::label::label;
 pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, SCHEDULE_BYTES_MAX};

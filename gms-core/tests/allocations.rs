@@ -179,7 +179,7 @@ impl Host {
             host.engine.open_own_job(host.now, ClaimId(n), format!("job-{n}"), options).expect("it has room");
         }
         host.run(Duration::from_secs(2));
-        assert_eq!(host.engine.node().view().map(|view| view.role_marks().count() as u64), Some(jobs));
+        assert_eq!(host.engine.node().view().map(|view| view.job_records().count() as u64), Some(jobs));
         host
     }
 

@@ -343,7 +343,7 @@ pub async fn hand_over(gms: &Gms, runs_max: Duration) {
         let Some(view) = view else { return false };
         let waits_for_others = !owns_any(view);
         let mut awaited = view.handovers().filter(|role| waits_for_others || role.member() == Some(me));
-        awaited.any(|role| view.role_mark(&role.name).and_then(|mark| mark.progress?.running).is_some())
+        awaited.any(|role| view.role_mark(&role.name).and_then(|record| record.progress?.running).is_some())
     };
     let out_of_time = async {
         // If work takes longer, it ends with the member.

@@ -232,7 +232,7 @@ impl RunKeeper {
         let view = self.view().await?;
         (all.role, all.runs) = (role.into(), self.store.list(role));
         if let Some(view) = &view {
-            let ran_on = view.role_mark(role).and_then(|mark| mark.ran_on);
+            let ran_on = view.role_mark(role).and_then(|record| record.ran_on);
             let candidates: Vec<_> =
                 view.candidacies(role).into_iter().map(|(member, _)| member.id).collect();
             let mut others = Vec::new();

@@ -108,7 +108,7 @@ impl Engine {
         let view = self.node.view().ok_or(CommandError::NotNow)?;
         let progress = view
             .role_mark(role)
-            .and_then(|mark| mark.progress)
+            .and_then(|record| record.progress)
             .ok_or_else(|| OrderError::NoSchedule(role.to_owned()))?;
         // A wrong clock may have moved the job's schedule into the future. A manual run would then
         // wait until that time, so reject it.

@@ -90,11 +90,11 @@ impl History {
 fn role_bytes(change: &Change) -> usize {
     const ROW_BYTES: usize = 100;
     let rows = change.roles.len() + change.updated.iter().map(|m| m.roles.len()).sum::<usize>();
-    // "Marks" are attributes of a member's role requests, such as a priority. They are encoded in
-    // the extensions of its record.
-    let marks = change.updated.iter().map(|m| m.extension_bytes());
+    // Extensions hold the attributes of a member's role requests, such as a priority. They are
+    // encoded in the extensions of its record.
+    let extensions = change.updated.iter().map(|m| m.extension_bytes());
     let long_rows = change.roles.iter().map(|row| row.role.len().saturating_sub(NAME_BYTES_MAX));
-    rows * ROW_BYTES + marks.chain(long_rows).sum::<usize>()
+    rows * ROW_BYTES + extensions.chain(long_rows).sum::<usize>()
 }
 
 #[cfg(test)]

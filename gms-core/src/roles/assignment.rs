@@ -460,8 +460,8 @@ impl<'a> Assigner<'a> {
         let Some(schedule) = self.rankings.get(role).and_then(|ranking| ranking.schedule) else {
             return false;
         };
-        let mark = self.facts.view.job_state(role).filter(|mark| mark.progress.is_some());
-        mark.is_none_or(|mark| mark.schedule.as_deref() != Some(schedule))
+        let job_record = self.facts.view.job_record(role).filter(|job_record| job_record.progress.is_some());
+        job_record.is_none_or(|job_record| job_record.schedule.as_deref() != Some(schedule))
             && self.facts.schedules_start_ms().is_none()
     }
 

@@ -3,7 +3,7 @@
 //! Each host has its own copy of a crontab, and the copies may differ. The proposer of a view change
 //! counts the hosts that have each job, and those that have removed it. It *holds back* a job that
 //! half of them have removed, and *hides* it once no host requests it. Both can be undone, so the
-//! job keeps its state ("mark") until the view needs the room.
+//! job keeps its record until the view needs the room.
 //!
 //! A typo, or a host that is still starting, also makes jobs disappear. So a copy lacks a job only
 //! if the job's file is valid there, and all jobs of that copy are requested.
@@ -24,7 +24,7 @@ use crate::member::Member;
 use crate::model::roles::crontab::{
     CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin,
 };
-use crate::model::roles::job::{Class, Order, RoleMark};
+use crate::model::roles::job::{Class, JobRecord, Order};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::roles::decoded::JobChange;
@@ -69,7 +69,7 @@ struct Reconciler<'a> {
     /// By the hash of their role's name.
     crontabs: SmallMap<u32, Crontab<'a>>,
     requested: SmallMap<&'a str, Vec<Offer<'a>>>,
-    changes: SmallMap<String, Option<(Class, RoleMark)>>,
+    changes: SmallMap<String, Option<(Class, JobRecord)>>,
 }
 
 /// Returns `changes` with what the crontabs add to them, sorted by name. `token` is the new view's token.
@@ -135,9 +135,12 @@ fn seconds(ms: u64) -> u32 {
 }
 
 impl<'a> Reconciler<'a> {
-    fn state(&self, role: &str) -> Option<(Class, &RoleMark)> {
-        let old = || self.facts.view.remembered_job(role).and_then(|it| Some((it.class, it.mark.as_ref()?)));
-        self.changes.get(role).map_or_else(old, |state| state.as_ref().map(|(class, mark)| (*class, mark)))
+    fn state(&self, role: &str) -> Option<(Class, &JobRecord)> {
+        let old =
+            || self.facts.view.remembered_job(role).and_then(|it| Some((it.class, it.record.as_ref()?)));
+        self.changes
+            .get(role)
+            .map_or_else(old, |state| state.as_ref().map(|(class, job_record)| (*class, job_record)))
     }
 
     fn offers(&self, role: &str) -> &[Offer<'a>] {
@@ -175,20 +178,20 @@ impl<'a> Reconciler<'a> {
         let mut hidden = Vec::new();
         for role in view.remembered_jobs().map(|job| &job.role).chain(&new) {
             let Some((class, old)) = self.state(role) else { continue };
-            let mut mark = old.clone();
-            self.follow_job(role, &mut mark, now_ms);
-            if mark.is_hidden() {
-                hidden.extend(mark.listing.map(|it| (it.have != 0, mark.since_ms, role)));
+            let mut job_record = old.clone();
+            self.follow_job(role, &mut job_record, now_ms);
+            if job_record.is_hidden() {
+                hidden.extend(job_record.listing.map(|it| (it.have != 0, job_record.since_ms, role)));
             }
-            if mark != *old {
+            if job_record != *old {
                 // A job that never had an owner has nothing to keep.
-                let is_kept = mark.progress.is_some() || !mark.is_hidden();
-                self.changes.insert(role.clone(), is_kept.then_some((class, mark)));
+                let is_kept = job_record.progress.is_some() || !job_record.is_hidden();
+                self.changes.insert(role.clone(), is_kept.then_some((class, job_record)));
             }
         }
         // The jobs that a stale host still has go last.
         hidden.sort_unstable();
-        let is_new = |role: &&str| view.job_state(role).is_none_or(|it| it.schedule.is_none());
+        let is_new = |role: &&str| view.job_record(role).is_none_or(|it| it.schedule.is_none());
         // A job may get its owner in the change that first requests it, and then needs its room at once.
         let starting = self.changes.iter().filter(|(_, state)| matches!(state, Some((Class::Schedule, _))));
         let waiting: BTreeSet<_> =
@@ -202,17 +205,17 @@ impl<'a> Reconciler<'a> {
     }
 
     //= docs/protocol.md#sc-21
-    fn follow_job(&self, role: &str, mark: &mut RoleMark, now_ms: u64) {
+    fn follow_job(&self, role: &str, job_record: &mut JobRecord, now_ms: u64) {
         let (view, offers) = (&self.facts.view, self.offers(role));
-        let is_paused = mark.progress.is_some_and(|it| it.paused_ms.is_some());
-        if let Some(listing) = mark.listing.as_mut().filter(|it| it.hold != Hold::Free && !is_paused) {
+        let is_paused = job_record.progress.is_some_and(|it| it.paused_ms.is_some());
+        if let Some(listing) = job_record.listing.as_mut().filter(|it| it.hold != Hold::Free && !is_paused) {
             // An operator has resumed the job, and so overruled the hosts that removed it.
             (listing.hold, listing.removed) = (Hold::Free, 0);
         }
-        let before = mark.listing.map_or(Hold::Free, |it| it.hold);
-        let mut listing = self.listing(role, mark);
+        let before = job_record.listing.map_or(Hold::Free, |it| it.hold);
+        let mut listing = self.listing(role, job_record);
         let (is_dropped, is_replaced) =
-            listing.as_mut().map_or((false, false), |it| self.count(it, offers, mark.since_ms));
+            listing.as_mut().map_or((false, false), |it| self.count(it, offers, job_record.since_ms));
         let hold = match before {
             _ if !is_dropped => Hold::Free,
             Hold::Free if is_paused => Hold::HeldAndPaused,
@@ -220,41 +223,41 @@ impl<'a> Reconciler<'a> {
             held => held,
         };
         let changes_pause = hold != before && [hold, before].contains(&Hold::Held);
-        if changes_pause && let Some(progress) = &mut mark.progress {
+        if changes_pause && let Some(progress) = &mut job_record.progress {
             let order = if is_dropped { Order::Pause } else { Order::Resume };
             let turn = view.role(role).filter(|it| it.member().is_some()).map(|it| view.turn_token(it));
             progress.apply_command(order, (self.token, now_ms), turn, view.timing().member_timeout);
         }
-        let is_hidden = offers.is_empty() && (is_dropped || is_replaced || mark.is_hidden());
-        mark.listing =
-            listing.map(|it| Listing { hold, hidden_ms: is_hidden.then_some(mark.since_ms), ..it });
+        let is_hidden = offers.is_empty() && (is_dropped || is_replaced || job_record.is_hidden());
+        job_record.listing =
+            listing.map(|it| Listing { hold, hidden_ms: is_hidden.then_some(job_record.since_ms), ..it });
         // The listing has taken over what a snapshot of 0.1.4 had here.
-        mark.origin = None;
-        mark.had_standby &= !is_dropped;
+        job_record.origin = None;
+        job_record.had_standby &= !is_dropped;
     }
 
     /// Returns the job's listing with its present origin, or a first one. A job that has moved to
     /// another crontab starts anew, and one that has moved to `gms lead` has none.
-    fn listing(&self, role: &str, mark: &RoleMark) -> Option<Listing> {
+    fn listing(&self, role: &str, job_record: &JobRecord) -> Option<Listing> {
         let (view, mut offers) = (&self.facts.view, self.offers(role));
-        // A job that never had an owner gets its first mark when its last candidate crashes.
+        // A job that never had an owner gets its first record when its last candidate crashes.
         let last: Vec<_>;
         if offers.is_empty() && view.remembered_job(role).is_none() {
             last = view.records().flat_map(|m| self::offers(m, view.requests(), role)).collect();
             offers = &last;
         }
-        let known = mark.listing.map(|it| it.origin).or(mark.origin);
+        let known = job_record.listing.map(|it| it.origin).or(job_record.origin);
         let distance = |it: &Origin| known.map(|known| (known.crontab != it.crontab, known != *it));
         let crontab = |origin: &Origin| self.crontabs.get(&origin.crontab);
         let origin = lines(offers).map(|(_, origin)| origin).min_by_key(distance);
         let origin = origin.or_else(|| offers.is_empty().then_some(known)?)?;
         let none = Hosts::default();
         let (hosts, kept) = crontab(&origin).map_or((&none, 0), |it| (&it.hosts, it.kept));
-        if let Some(old) = mark.listing.filter(|it| it.origin.crontab == origin.crontab) {
+        if let Some(old) = job_record.listing.filter(|it| it.origin.crontab == origin.crontab) {
             return Some(Listing { origin, have: old.have & kept, removed: old.removed & kept, ..old });
         }
         // A snapshot of 0.1.4 has the same facts by version.
-        let version = mark.origin.map(|it| it.version);
+        let version = job_record.origin.map(|it| it.version);
         let had_it = |id| hosts.old_hosts.iter().any(|old| (old.0, Some(old.1)) == (id, version));
         let is_stale =
             |(_, line): (u16, Origin)| hosts.old_versions.0.iter().any(|old| old.0 == line.version && old.2);
@@ -292,8 +295,8 @@ impl<'a> Reconciler<'a> {
         (is_dropped, hosts.count(listing.have) == 0 && lack & new != 0)
     }
 
-    /// Keeps the hosts in the mark of each crontab's role. It outlasts them, because otherwise the
-    /// first to return would be a majority.
+    /// Keeps the hosts in the job record of each crontab's role. It outlasts them, because
+    /// otherwise the first to return would be a majority.
     //= docs/protocol.md#sc-20
     fn write_hosts(&mut self) {
         for (_, Crontab { role, hosts, .. }) in std::mem::take(&mut self.crontabs) {
@@ -301,26 +304,26 @@ impl<'a> Reconciler<'a> {
             let was_requested =
                 self.facts.view.records_having(Having::Roles).any(|m| m.job_index(role).is_some());
             let class = if is_requested { Class::Job } else { Class::Orphan };
-            let is_written = state.is_some_and(|(old, mark)| {
-                old == Class::Schedule || old == class && mark.hosts.as_deref() == Some(&hosts)
+            let is_written = state.is_some_and(|(old, job_record)| {
+                old == Class::Schedule || old == class && job_record.hosts.as_deref() == Some(&hosts)
             });
             let is_kept = is_requested || was_requested || state.is_some();
             if is_kept && !is_written && hosts != Hosts::default() {
-                let new = || RoleMark { since_ms: self.facts.schedule_clock_ms(), ..RoleMark::default() };
-                let mark =
-                    RoleMark { hosts: Some(hosts.into()), ..state.map_or_else(new, |it| it.1.clone()) };
-                self.changes.insert(role.into(), Some((class, mark)));
+                let new = || JobRecord { since_ms: self.facts.schedule_clock_ms(), ..JobRecord::default() };
+                let job_record =
+                    JobRecord { hosts: Some(hosts.into()), ..state.map_or_else(new, |it| it.1.clone()) };
+                self.changes.insert(role.into(), Some((class, job_record)));
             }
         }
     }
 }
 
 impl View {
-    /// Whether this mark only holds the hosts of a crontab that has no job left.
-    pub(super) fn is_empty_crontab(&self, role: &str, mark: &RoleMark) -> bool {
-        let marks = self.remembered_jobs().flat_map(|job| &job.mark).filter(|it| !it.is_hidden());
-        let mut origins = marks.filter_map(|it| it.listing.map(|it| it.origin).or(it.origin));
-        mark.hosts.is_some() && origins.all(|it| it.crontab != key_hash(role))
+    /// Whether this record only holds the hosts of a crontab that has no job left.
+    pub(super) fn is_empty_crontab(&self, role: &str, job_record: &JobRecord) -> bool {
+        let job_records = self.remembered_jobs().flat_map(|job| &job.record).filter(|it| !it.is_hidden());
+        let mut origins = job_records.filter_map(|it| it.listing.map(|it| it.origin).or(it.origin));
+        job_record.hosts.is_some() && origins.all(|it| it.crontab != key_hash(role))
     }
 
     /// Returns each crontab and version that has a job that is held back. It may have old commands too.
@@ -330,7 +333,7 @@ impl View {
     }
 
     fn listings(&self) -> impl Iterator<Item = Listing> {
-        self.remembered_jobs().filter_map(|job| job.mark.as_ref()?.listing)
+        self.remembered_jobs().filter_map(|job| job.record.as_ref()?.listing)
     }
 }
 

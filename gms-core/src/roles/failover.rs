@@ -173,7 +173,7 @@ impl<'a> Failover<'a> {
             // Every job needs contact and certificates. Only scheduled jobs need disks and clocks.
             let lacks_majority = lost.is_some_and(|majority| {
                 matches!(majority, Majority::Contact | Majority::Certificates)
-                    || view.job_state(&job).is_some_and(|mark| mark.schedule.is_some())
+                    || view.job_record(&job).is_some_and(|record| record.schedule.is_some())
             });
             // The job loses a candidate, and has no other usable one. The lost candidate need not be
             // usable: if its host is drained for maintenance, the job waits for it.
@@ -292,7 +292,7 @@ impl View {
         // with several candidates, report a loss only if each names its host.
         let are_named =
             || sites(self, role).all(|(site, candidacy)| candidacy.label.as_deref() == Some(site.host));
-        self.job_state(role).is_some_and(|mark| mark.had_standby)
+        self.job_record(role).is_some_and(|record| record.had_standby)
             && match sites(self, role).take(2).count() {
                 0 => false,
                 1 => true,

@@ -1,9 +1,9 @@
 //! Computes the state of each job in the next view.
 //!
-//! A new owner must know which runs have finished, so the view keeps each job's state (its
-//! [`RoleMark`]). Members can't write that state. They put job updates ("entries") and operators'
-//! commands ("orders") into their own records in the view. The proposer applies them in the view
-//! change that also assigns the roles, so a takeover needs no further view.
+//! A new owner must know which runs have finished, so the view keeps a [`JobRecord`] for each job.
+//! Members can't write it. They put job updates ("entries") and operators' commands ("orders") into
+//! their own records in the view. The proposer applies them in the view change that also assigns
+//! the roles, so a takeover needs no further view.
 //!
 //! The hard case is a result that arrives with or after the end of its owner's turn (term of
 //! ownership). It is applied first, or the next owner would repeat a finished run.
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::facts::Facts;
 use crate::member::{Member, MemberId, is_name};
 use crate::model::roles::crontab::{CRONTAB_PREFIX, Hold};
-use crate::model::roles::job::{Cause, Class, JobUpdate, Progress, RoleMark, Terms};
+use crate::model::roles::job::{Cause, Class, JobRecord, JobUpdate, Progress, Terms};
 use crate::model::roles::request::ROLES_MAX;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
@@ -88,12 +88,14 @@ pub(super) fn run_rows(facts: &Facts, change: &Change, names: &BTreeSet<String>)
     let jobs =
         if all.is_empty() { Vec::new() } else { NextJobs::new(facts, change, requests, &[]).changes(&all) };
     let changes_only_runs = |job: &JobChange| {
-        let (Some(old), Some((class, mark))) = (view.remembered_job(&job.role), &job.state) else {
+        let (Some(old), Some((class, job_record))) = (view.remembered_job(&job.role), &job.state) else {
             return false;
         };
         // The end of a pause also ends a crontab's hold.
-        let is_free = mark.listing.is_none_or(|listing| listing.hold == Hold::Free);
-        is_free && old.class == *class && old.mark.as_ref().is_some_and(|old| old.differs_only_in_runs(mark))
+        let is_free = job_record.listing.is_none_or(|listing| listing.hold == Hold::Free);
+        is_free
+            && old.class == *class
+            && old.record.as_ref().is_some_and(|old| old.differs_only_in_runs(job_record))
     };
     jobs.iter().all(changes_only_runs).then(|| encode(view, change, &within_limits(view, jobs), view.terms()))
 }
@@ -148,7 +150,7 @@ fn clock_ms(facts: &Facts) -> u64 {
     facts.schedule_clock_ms()
 }
 
-/// The inputs from which the next view's job states follow.
+/// The inputs from which the next view's job records follow.
 struct NextJobs<'a> {
     facts: &'a Facts,
     change: &'a Change,
@@ -174,9 +176,9 @@ impl<'a> NextJobs<'a> {
         let mut changes = Vec::new();
         for (role, inputs) in all.iter().filter(|(role, _)| is_name(role)) {
             let state = self.state(role, inputs);
-            let old = self.facts.view.remembered_job(role).map(|job| (job.class, job.mark.as_ref()));
-            if old != state.as_ref().map(|(class, mark)| (*class, Some(mark))) {
-                self.edits.note(role, state.as_ref().and_then(|(_, mark)| mark.progress));
+            let old = self.facts.view.remembered_job(role).map(|job| (job.class, job.record.as_ref()));
+            if old != state.as_ref().map(|(class, job_record)| (*class, Some(job_record))) {
+                self.edits.note(role, state.as_ref().and_then(|(_, job_record)| job_record.progress));
                 changes.push(JobChange { role: (*role).to_owned(), state });
             }
         }
@@ -184,56 +186,58 @@ impl<'a> NextJobs<'a> {
     }
 
     /// The state of a job after the change, if the view is to remember it.
-    fn state(&self, role: &str, inputs: &JobInputs<'_>) -> Option<(Class, RoleMark)> {
+    fn state(&self, role: &str, inputs: &JobInputs<'_>) -> Option<(Class, JobRecord)> {
         let view = &self.facts.view;
         let is_job = |record: &&Member| record.job_index(role).is_some();
         let is_wanted = self.records.iter().any(is_job);
         let is_orphaned = !is_wanted && inputs.quitters.iter().any(|id| self.is_lost(id, inputs));
         let named = inputs.change.and_then(|change| change.owner);
         let starts = self.records.iter().any(|m| named == Some(Owner::Member(m.id)) && is_job(m));
-        let new = || RoleMark { since_ms: clock_ms(self.facts), ..RoleMark::default() };
+        let new = || JobRecord { since_ms: clock_ms(self.facts), ..JobRecord::default() };
         // A service may lose its hosts before any of them was fit to run it.
         let loses_standby = || !inputs.quitters.is_empty() && view.has_standby(role);
-        let needs_mark =
+        let needs_job_record =
             || starts || is_orphaned || inputs.inherited.is_some() || inputs.gains_standby || loses_standby();
-        let mut mark = view.job_state(role).cloned().or_else(|| needs_mark().then(new))?;
-        mark.progress = mark.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
+        let mut job_record = view.job_record(role).cloned().or_else(|| needs_job_record().then(new))?;
+        job_record.progress =
+            job_record.progress.map(|old| self.take_late_result(old, role, inputs).unwrap_or(old));
         if let Some(owner) = view.owner_record(role).filter(is_job) {
             // The result comes first, so the next owner never sees a finished run as running.
             //= docs/protocol.md#sc-2
-            if let Some(new) = mark.progress.and_then(|old| self.advance(old, (role, owner), inputs)) {
-                mark.progress = Some(new);
+            if let Some(new) = job_record.progress.and_then(|old| self.advance(old, (role, owner), inputs)) {
+                job_record.progress = Some(new);
                 if new.running.is_some_and(|run| Some(run.turn) == view.turn_of(&owner.id, role)) {
-                    mark.ran_on = Some(owner.name.clone());
+                    job_record.ran_on = Some(owner.name.clone());
                 }
             }
             if named.is_some() {
-                (mark.last_owner, mark.cause) = (Some(owner.name.clone()), self.cause((role, owner), inputs));
-                mark.since_ms = clock_ms(self.facts);
+                (job_record.last_owner, job_record.cause) =
+                    (Some(owner.name.clone()), self.cause((role, owner), inputs));
+                job_record.since_ms = clock_ms(self.facts);
             }
         }
         if let Some(change) = inputs.change {
-            let may_spread = mark.schedule.is_some();
-            mark.is_spreading =
+            let may_spread = job_record.schedule.is_some();
+            job_record.is_spreading =
                 may_spread && change.to.is_some() && self.moves.iter().all(|it| it.role != role);
         }
-        self.apply_commands(&mut mark, role, inputs);
+        self.apply_commands(&mut job_record, role, inputs);
         if starts {
-            self.start_turn(&mut mark, role);
+            self.start_turn(&mut job_record, role);
         }
-        self.follow_standbys(role, &mut mark, inputs, is_wanted);
-        let class = match mark.schedule {
+        self.follow_standbys(role, &mut job_record, inputs, is_wanted);
+        let class = match job_record.schedule {
             // A hidden job keeps its hold, because a host with a stale crontab may return.
-            _ if !is_wanted && !mark.is_hidden() && self.forgets(&mark, inputs) => return None,
+            _ if !is_wanted && !job_record.is_hidden() && self.forgets(&job_record, inputs) => return None,
             Some(_) => Class::Schedule,
             None if is_wanted => Class::Job,
             None if is_orphaned || inputs.quitters.is_empty() => Class::Orphan,
             // Its last host may have stopped on purpose, but so does each host in a bad deployment.
             //= docs/protocol.md#ro-17
-            None if is_kept_service(role, &mark) => Class::Orphan,
+            None if is_kept_service(role, &job_record) => Class::Orphan,
             None => return None,
         };
-        Some((class, mark))
+        Some((class, job_record))
     }
 
     /// Applies the result of a turn that has ended, if no other attempt has started.
@@ -289,34 +293,34 @@ impl<'a> NextJobs<'a> {
 
     /// Records the start of a turn, and switches the job to the schedule that is now in force.
     //= docs/protocol.md#sc-5
-    fn start_turn(&self, mark: &mut RoleMark, role: &str) {
-        mark.since_ms = clock_ms(self.facts);
+    fn start_turn(&self, job_record: &mut JobRecord, role: &str) {
+        job_record.since_ms = clock_ms(self.facts);
         let schedule = Ranking::of(
             &self.facts.view,
             self.records.iter().copied(),
             self.requests,
             role,
-            Some(mark.since_ms),
+            Some(job_record.since_ms),
         )
         .schedule
         .map(str::to_owned);
-        planted!(TurnsForgetProgress => (mark.schedule, mark.progress) = (None, None));
-        if schedule == mark.schedule {
+        planted!(TurnsForgetProgress => (job_record.schedule, job_record.progress) = (None, None));
+        if schedule == job_record.schedule {
             return;
         }
-        let starts_ms = self.facts.schedules_start_ms().unwrap_or(mark.since_ms);
+        let starts_ms = self.facts.schedules_start_ms().unwrap_or(job_record.since_ms);
         let mut progress = Progress { from_ms: starts_ms, ..Progress::default() };
-        if let Some(old) = mark.progress {
+        if let Some(old) = job_record.progress {
             progress = old;
-            progress.change_schedule(mark.since_ms);
+            progress.change_schedule(job_record.since_ms);
             planted!(ChangesDropDueSlots => (progress.from_ms, progress.next_ms) = (starts_ms.max(old.through_ms()), None));
         }
-        if mark.progress.is_none() {
+        if job_record.progress.is_none() {
             //= docs/protocol.md#sc-18
-            mark.orders.newest = self.token();
+            job_record.orders.newest = self.token();
         }
-        mark.progress = schedule.as_ref().map(|_| progress.renewed(self.token()));
-        mark.schedule = schedule;
+        job_record.progress = schedule.as_ref().map(|_| progress.renewed(self.token()));
+        job_record.schedule = schedule;
     }
 
     /// Why the change ends the turn of `owner`.
@@ -338,7 +342,9 @@ impl<'a> NextJobs<'a> {
             (Some(new), None) if new.drains => Cause::Drained,
             (Some(_), None) if to.is_none() => Cause::Released,
             (Some(_), None) if is_preempted() => Cause::Preempted,
-            (Some(_), None) if view.job_state(role).is_some_and(|mark| mark.is_spreading) => Cause::Spread,
+            (Some(_), None) if view.job_record(role).is_some_and(|job_record| job_record.is_spreading) => {
+                Cause::Spread
+            }
             (Some(_), None) => Cause::Moved,
         })
     }
@@ -362,9 +368,9 @@ impl<'a> NextJobs<'a> {
 }
 
 /// Whether a job without a schedule stays until an operator forgets it.
-fn is_kept_service(role: &str, mark: &RoleMark) -> bool {
+fn is_kept_service(role: &str, job_record: &JobRecord) -> bool {
     planted!(StoppedServicesVanish => return false);
-    (mark.had_standby || mark.others_finished) && !role.starts_with(CRONTAB_PREFIX)
+    (job_record.had_standby || job_record.others_finished) && !role.starts_with(CRONTAB_PREFIX)
 }
 
 /// Forgets the jobs that don't fit, and the oldest jobs without a candidate. A view would reject a

@@ -3,7 +3,7 @@
 //! A *role* is a name that one member owns at a time, and a *job* is any role but a lock. A *shard*
 //! is one of a group of numbered jobs. A job's *candidates* are the programs that offer to run it.
 //!
-//! The summary combines three parts of the view: the job's owner, its stored state ("mark"), and
+//! The summary combines three parts of the view: the job's owner, its [`JobRecord`], and
 //! the role requests in the members' entries ("records").
 
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use crate::member::Member;
 use crate::model::roles::candidacy::{Candidacy, Unfit};
 use crate::model::roles::crontab::Hold;
-use crate::model::roles::job::{Outcome, Progress, RoleMark, Run};
+use crate::model::roles::job::{JobRecord, Outcome, Progress, Run};
 use crate::model::roles::request::{RequestDetails, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
@@ -57,7 +57,7 @@ pub struct JobStatus<'a> {
     /// The fencing token of the owner's turn (its term of ownership).
     pub token: Option<Token>,
     /// The job's history and schedule.
-    pub mark: Option<RoleMark>,
+    pub record: Option<JobRecord>,
     /// The members that ask for the job, each with its candidacy. Empty for a shard.
     pub candidacies: Vec<(&'a Member, Candidacy)>,
 }
@@ -65,7 +65,7 @@ pub struct JobStatus<'a> {
 impl JobStatus<'_> {
     /// Returns the state of the job's runs, if it has a schedule.
     pub fn progress(&self) -> Option<Progress> {
-        self.mark.as_ref()?.progress
+        self.record.as_ref()?.progress
     }
 
     /// Returns whether the job's program needs attention. A scheduled job keeps failing until a run
@@ -101,9 +101,9 @@ impl View {
     /// candidates.
     pub fn job_names(&self) -> BTreeSet<String> {
         let names = self
-            .role_marks()
+            .job_records()
             // An empty crontab without hosts is not worth reporting.
-            .filter(|(name, mark)| !self.is_empty_crontab(name, mark))
+            .filter(|(name, job_record)| !self.is_empty_crontab(name, job_record))
             .map(|(name, _)| name)
             .chain(self.records_having(Having::Roles).flat_map(Member::jobs));
         let requests = self
@@ -123,7 +123,7 @@ impl View {
         let is_requesting =
             |record: &Member| record.cover(role).is_some_and(|(index, _)| !record.kind_at(index).is_lock);
         self.records_having(Having::Roles).any(is_requesting)
-            || self.job_state(role).is_some_and(|it| !it.is_hidden())
+            || self.job_record(role).is_some_and(|it| !it.is_hidden())
     }
 
     /// Returns the name of the group, if `role` is a shard.
@@ -136,22 +136,23 @@ impl View {
         // Shards have no reports, and thousands of them may each have hundreds of candidates.
         let is_shard = self.group_of(name).is_some();
         let candidacies = if is_shard { Vec::new() } else { self.candidacies(name) };
-        let (role, owner, mut mark) = (self.role(name), self.owner_record(name), self.role_mark(name));
-        let hold = mark.as_ref().map_or(Hold::Free, RoleMark::hold);
-        if let (Hold::Held, Some(progress)) = (hold, mark.as_mut().and_then(|it| it.progress.as_mut())) {
+        let (role, owner, mut job_record) = (self.role(name), self.owner_record(name), self.role_mark(name));
+        let hold = job_record.as_ref().map_or(Hold::Free, JobRecord::hold);
+        if let (Hold::Held, Some(progress)) = (hold, job_record.as_mut().and_then(|it| it.progress.as_mut()))
+        {
             // No operator has paused the job, so a program that ends all pauses must not find it.
             (progress.paused_ms, progress.next_ms) = (None, None);
         }
-        let progress = mark.as_ref().and_then(|mark| mark.progress);
+        let progress = job_record.as_ref().and_then(|job_record| job_record.progress);
         let willing = || candidacies.iter().filter(|(member, _)| !member.drains).map(|(_, it)| &it.report);
         let state = if let Some((role, owner)) = role.zip(owner) {
             let own = candidacies.iter().find(|(member, _)| member.id == owner.id);
             self.state_at_owner(role, own.map(|(_, it)| it), progress)
         } else if self.candidates(name).next().is_some() {
-            // Crontabs, and services with a standby, have a mark even before their first owner.
+            // Crontabs, and services with a standby, have a job record even before their first owner.
             let is_unused =
-                |it: &RoleMark| it.hosts.is_some() || it.schedule.is_none() && it.last_owner.is_none();
-            let is_new = role.is_none() && mark.as_ref().is_none_or(is_unused);
+                |it: &JobRecord| it.hosts.is_some() || it.schedule.is_none() && it.last_owner.is_none();
+            let is_new = role.is_none() && job_record.as_ref().is_none_or(is_unused);
             if is_new { JobState::Starting } else { JobState::Moving }
         } else if willing().any(|report| report.unfit == Some(Unfit::Pausing)) {
             JobState::Failing
@@ -170,7 +171,7 @@ impl View {
             state: if is_held { JobState::Dropped } else { state },
             owner,
             token: owner.and(role).map(|role| self.turn_token(role)),
-            mark,
+            record: job_record,
             candidacies,
         }
     }
@@ -186,7 +187,7 @@ impl View {
         }
     }
 
-    /// The jobs whose owner, mark or reports may differ in `other`. Much cheaper than comparing
+    /// The jobs whose owner, record or reports may differ in `other`. Much cheaper than comparing
     /// every job.
     pub fn jobs_changed<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
         let mut names = BTreeSet::new();

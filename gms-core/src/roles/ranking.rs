@@ -73,7 +73,7 @@ impl<'a> Ranking<'a> {
         now_ms: Option<u64>,
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
-        let remembered = view.job_state(role).map(|mark| &mark.schedule);
+        let remembered = view.job_record(role).map(|job_record| &job_record.schedule);
         for (record, index) in records.filter_map(|m| Some((m, m.job_index(role)?))) {
             candidates.extend(requests.of(&record.id).candidates(index).iter().map(|it| (record.id, it)));
             drained.extend(record.drains.then_some(record.id));
@@ -88,7 +88,8 @@ impl<'a> Ranking<'a> {
         // schedule each time.
         let timeout_ms = (view.timing().member_timeout * UNFIT_HOLDS_FOR).as_millis() as u64;
         let has_waited = |since_ms: u64| now_ms.is_some_and(|now_ms| now_ms.abs_diff(since_ms) >= timeout_ms);
-        let is_stuck = owner.is_none() && view.job_state(role).is_none_or(|mark| has_waited(mark.since_ms));
+        let is_stuck =
+            owner.is_none() && view.job_record(role).is_none_or(|job_record| has_waited(job_record.since_ms));
         // The leading candidate sets the schedule; `false` sorts first. One without a schedule
         // would run a nightly job in a loop, so it comes last if the view can store a schedule.
         let leading = candidates.iter().min_by_key(|(id, candidacy)| {
@@ -206,7 +207,8 @@ impl View {
     pub fn schedule_conflict(&self, role: &str, schedule: Option<&str>) -> Option<ScheduleConflict> {
         // Members call this for each of their schedules in each view, so the usual case reads no
         // record.
-        if schedule.is_some() && self.job_state(role).is_some_and(|mark| mark.schedule.as_deref() == schedule)
+        if schedule.is_some()
+            && self.job_record(role).is_some_and(|job_record| job_record.schedule.as_deref() == schedule)
         {
             return None;
         }

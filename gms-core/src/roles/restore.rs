@@ -1,7 +1,7 @@
 //! Restores the scheduled jobs of the previous cluster after a new bootstrap.
 //!
 //! A cluster that loses its majority is replaced by a new one, which must not repeat a finished
-//! run. So each member keeps a snapshot with the state (`RoleMark`) of each scheduled job.
+//! run. So each member keeps a snapshot with the `JobRecord` of each scheduled job.
 //! Every voter fetches the snapshots, because any voter may have to propose the view that restores
 //! the jobs. The cluster has a fixed number of votes, or *seats*.
 //!
@@ -20,7 +20,7 @@ use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::{Member, MemberId};
 use crate::message::NoteBody;
-use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
+use crate::model::roles::job::{Class, JobRecord, Progress, Terms};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::seeds::quorum;
@@ -159,11 +159,11 @@ impl Restorer {
                     && view.records().all(|member| member.name != host)
         };
         newest.is_from_disk
-            && newest.rows.iter().filter_map(|row| JobChange::read_schedule(row)).any(|(_, mark)| {
+            && newest.rows.iter().filter_map(|row| JobChange::read_schedule(row)).any(|(_, record)| {
                 // `turn` identifies the owner that runs the attempt. It is `NONE` between attempts.
                 let is_open =
-                    mark.progress.and_then(|it| it.running).is_some_and(|run| run.turn != Token::NONE);
-                is_open && mark.ran_on.as_deref().is_some_and(is_to_come)
+                    record.progress.and_then(|it| it.running).is_some_and(|run| run.turn != Token::NONE);
+                is_open && record.ran_on.as_deref().is_some_and(is_to_come)
             })
     }
 
@@ -232,18 +232,18 @@ impl Restorer {
         let is_stale =
             snapshots.iter().any(|snapshot| snapshot.is_distrusted() && !snapshots[0].succeeds(snapshot))
                 && !quorum::is_majority(trusted, facts.view.seats());
-        let jobs = merge(&snapshots).into_iter().map(|(role, mut mark)| {
+        let jobs = merge(&snapshots).into_iter().map(|(role, mut record)| {
             if is_stale {
                 // Keep only the schedule, its position and its counts of runs.
-                let progress = mark.progress.map(Progress::history);
-                mark = RoleMark {
-                    since_ms: mark.since_ms,
-                    schedule: mark.schedule,
+                let progress = record.progress.map(Progress::history);
+                record = JobRecord {
+                    since_ms: record.since_ms,
+                    schedule: record.schedule,
                     progress,
-                    ..RoleMark::default()
+                    ..JobRecord::default()
                 };
             }
-            if let Some(progress) = &mut mark.progress {
+            if let Some(progress) = &mut record.progress {
                 // A member may have published the result of a run that the snapshot shows as
                 // unfinished. Apply it first, because a gap would close that run as interrupted.
                 let entries = facts
@@ -255,7 +255,7 @@ impl Restorer {
                 gap_until.into_iter().for_each(|from_ms| progress.restart_after_gap(from_ms));
                 *progress = progress.renewed(token);
             }
-            JobChange { role: role.to_owned(), state: Some((Class::Schedule, mark)) }
+            JobChange { role: role.to_owned(), state: Some((Class::Schedule, record)) }
         });
         let is_durable = snapshots.first().is_some_and(|newest| newest.is_durable);
         // If a disk may still say "durable", runs wait until a majority has synced the new view.
@@ -278,19 +278,19 @@ fn holds_up_handover(view: &View) -> bool {
 ///
 /// "Newest" goes by token, and a cluster's first token depends on the wall clock. So a cluster that
 /// started with a fast clock and ran nothing can leave the newest snapshot, with old progress.
-fn merge<'a>(snapshots: &[&'a Schedules]) -> SmallMap<&'a str, RoleMark> {
+fn merge<'a>(snapshots: &[&'a Schedules]) -> SmallMap<&'a str, JobRecord> {
     let jobs =
         |snapshot: &&'a Schedules| snapshot.rows.iter().filter_map(|row| JobChange::read_schedule(row));
-    let mut marks: SmallMap<_, _> = snapshots.iter().take(1).flat_map(jobs).collect();
+    let mut records: SmallMap<_, _> = snapshots.iter().take(1).flat_map(jobs).collect();
     for (role, other) in snapshots.iter().skip(1).flat_map(jobs) {
-        let known = marks.get_mut(role).and_then(|mark| mark.progress.as_mut());
+        let known = records.get_mut(role).and_then(|record| record.progress.as_mut());
         if let Some((known, other)) =
             known.zip(other.progress).filter(|(known, other)| other.reach() > known.reach())
         {
             *known = Progress { paused_ms: known.paused_ms, ..other };
         }
     }
-    marks
+    records
 }
 
 #[cfg(test)]

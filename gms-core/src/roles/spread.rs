@@ -12,7 +12,7 @@
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::roles::candidacy::Candidacy;
-use crate::model::roles::job::{Cause, RoleMark};
+use crate::model::roles::job::{Cause, JobRecord};
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
@@ -121,7 +121,11 @@ impl Spread<'_> {
         let owned = count_by_owner(jobs);
         for job in jobs.iter().filter(|job| job.to.is_none()) {
             let may_move = leaving[&job.owner] < moves_max(owned[&job.owner])
-                && self.facts.view.job_state(job.role).is_some_and(|mark| self.may_move(mark, now_ms));
+                && self
+                    .facts
+                    .view
+                    .job_record(job.role)
+                    .is_some_and(|job_record| self.may_move(job_record, now_ms));
             if spreading.is_uneven && !may_move {
                 continue;
             }
@@ -146,8 +150,8 @@ impl Spread<'_> {
     }
 
     /// Whether the job with this state can move now without disturbing a run.
-    fn may_move(&self, mark: &RoleMark, now_ms: u64) -> bool {
-        let Some(progress) = &mark.progress else { return false };
+    fn may_move(&self, job_record: &JobRecord, now_ms: u64) -> bool {
+        let Some(progress) = &job_record.progress else { return false };
         let t_ms =
             u64::try_from(self.facts.timing().member_timeout.as_millis()).expect("the timeout has a limit");
         // A frequent job never has much time, so it moves right after a run.
@@ -156,12 +160,12 @@ impl Spread<'_> {
             next_ms.saturating_sub(now_ms) >= half.min(t_ms * 3).max(HANDOVER_MS)
         };
         // Don't undo an operator's move, or a move away from a host on which the job failed.
-        let is_placed = matches!(mark.cause, Some(Cause::Moved | Cause::Failed | Cause::Unhealthy));
+        let is_placed = matches!(job_record.cause, Some(Cause::Moved | Cause::Failed | Cause::Unhealthy));
         let is_idle =
             progress.running.is_none() && progress.requested_ms.is_none() && progress.notices[0].is_none();
         is_idle
             && !is_placed
-            && now_ms.saturating_sub(mark.since_ms) >= t_ms * u64::from(STEADY)
+            && now_ms.saturating_sub(job_record.since_ms) >= t_ms * u64::from(STEADY)
             && progress.next_ms.is_some_and(has_time)
     }
 

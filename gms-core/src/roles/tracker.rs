@@ -261,7 +261,7 @@ impl RoleTracker {
             let Some(due_ms) = entry.action.due_ms() else { continue };
             let wait_ms = due_ms.saturating_sub(now_ms);
             // A run that is due may still wait, for example for another version of its line.
-            let progress = view.job_state(job).and_then(|mark| mark.progress);
+            let progress = view.job_record(job).and_then(|job_record| job_record.progress);
             if wait_ms > 0 || progress.is_some_and(|it| it.version == entry.after) {
                 self.unchecked.add(job);
             }

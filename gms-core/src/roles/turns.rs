@@ -428,7 +428,7 @@ impl Turns {
 /// Whether `entry` is the result of a run that is still open in the view, or may yet be restored.
 //= docs/protocol.md#sc-2
 fn is_awaited(view: &View, role: &str, entry: &Entry) -> bool {
-    let running = view.job_state(role).and_then(|mark| mark.progress?.running);
+    let running = view.job_record(role).and_then(|job_record| job_record.progress?.running);
     entry.action.is_result()
         && (running.is_some_and(|run| run.turn == entry.turn) || view.is_restoring_schedules())
 }
@@ -478,7 +478,7 @@ impl Wanted {
         if self.may_start(token) && unsafe_progress.is_none() {
             // The proposer may have chosen this member by an outdated health report or schedule. So
             // check again, and decline the turn by marking it as done.
-            let schedule = facts.view.job_state(role).and_then(|mark| mark.schedule.as_deref());
+            let schedule = facts.view.job_record(role).and_then(|job_record| job_record.schedule.as_deref());
             let is_eligible = requested_as.is_none_or(|requested_as| requested_as.is_eligible(schedule));
             if !is_eligible || facts.is_withdrawn(role, token) || !facts.is_marked(role, kind()) {
                 self.done = self.done.max(token);

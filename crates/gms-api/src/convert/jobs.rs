@@ -1,7 +1,7 @@
 //! Builds the answer of `/v1/roles`, which `gms jobs` prints, from the view.
 //!
 //! A *role* is a job, lock or shard with one owner at a time. Its *candidates* are the processes that want
-//! it, and its *mark* is what the view keeps of its past. A member that is cut off has a *stale* view.
+//! it, and its *record* is what the view keeps of its past. A member that is cut off has a *stale* view.
 
 mod changes;
 mod crontab;
@@ -10,7 +10,7 @@ mod words;
 
 use gms_core::event::Status;
 use gms_core::member::Member;
-use gms_core::roles::{Candidacy, Failover, JobState, JobStatus, Owner, RoleMark, ScheduleConflict, label};
+use gms_core::roles::{Candidacy, Failover, JobRecord, JobState, JobStatus, Owner, ScheduleConflict, label};
 use gms_core::view::View;
 
 pub use changes::{job_changes, missed_times};
@@ -55,16 +55,16 @@ pub fn role(status: &Status, name: &str, now_ms: u64) -> Option<Role> {
 }
 
 /// The attempt that has no result yet, as far as a view knows it. Its owner may have lost the job since.
-pub fn open_run(mark: &RoleMark) -> Option<PastRun> {
-    let run = mark.progress?.running.filter(|run| run.turn != gms_core::Token::NONE)?;
+pub fn open_run(record: &JobRecord) -> Option<PastRun> {
+    let run = record.progress?.running.filter(|run| run.turn != gms_core::Token::NONE)?;
     Some(PastRun {
-        member: mark.ran_on.clone()?,
+        member: record.ran_on.clone()?,
         slot_ms: run.slot_ms,
         attempt: run.attempt,
         token: run.turn.0,
         manual: run.is_manual,
         started_ms: run.started_ms,
-        ended_ms: run.started_ms.max(mark.since_ms),
+        ended_ms: run.started_ms.max(record.since_ms),
         outcome: PastRun::RUNNING.into(),
         ..PastRun::default()
     })
@@ -141,11 +141,11 @@ fn job(view: &View, failover: &Failover<'_>, name: &str, in_grace_period: bool, 
             JobState::Scheduled if is_paused => crate::JobState::Paused,
             state => variant_name(state).into(),
         },
-        since: job.mark.as_ref().map(|mark| words::time(mark.since_ms)),
+        since: job.record.as_ref().map(|record| words::time(record.since_ms)),
         group: view.group_of(name).map(String::from),
         restarts: job.restarts(),
         last_result: last_result(&job),
-        schedule: job.mark.as_ref().and_then(|mark| mark.schedule.clone()),
+        schedule: job.record.as_ref().and_then(|record| record.schedule.clone()),
         next_run: if is_paused { None } else { progress.next_ms.map(words::time) },
         progress: job.progress().map(Into::into),
         known_since: job.progress().map(|progress| words::time(progress.from_ms)),
@@ -180,7 +180,7 @@ fn last_result(job: &JobStatus<'_>) -> Option<String> {
         return progress.last_result().map(|(_, outcome)| words::outcome(outcome));
     }
     // Reports carry no times, but these two hosts ran the program last.
-    let last_owner = job.mark.as_ref().and_then(|mark| mark.last_owner.as_ref());
+    let last_owner = job.record.as_ref().and_then(|record| record.last_owner.as_ref());
     // `false` sorts first: the owner, then the last owner, then the rest.
     let rank =
         |member: &Member| (job.owner.map(|it| it.id) != Some(member.id), last_owner != Some(&member.name));

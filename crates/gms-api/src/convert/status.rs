@@ -191,7 +191,7 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
             None => notes.extend(single_point(view).into_iter().chain(replicas::unconverted(view))),
         }
     }
-    let has_scheduled_job = |view: &&view::View| view.role_marks().any(|(_, it)| it.progress.is_some());
+    let has_scheduled_job = |view: &&view::View| view.job_records().any(|(_, it)| it.progress.is_some());
     if status.view.as_deref().filter(has_scheduled_job).and_then(schedules) == Some(IN_MEMORY) {
         let all = if voters.is_some() { "replicas" } else { "voters" };
         let what = "Schedules live in memory, so a run can be lost when most voters restart together.";
@@ -255,7 +255,7 @@ fn schedules(view: &view::View) -> Option<&'static str> {
     } else if view.has_durable_schedules() {
         Some("durable")
     } else {
-        view.role_marks().any(|(_, mark)| mark.schedule.is_some()).then_some(IN_MEMORY)
+        view.job_records().any(|(_, record)| record.schedule.is_some()).then_some(IN_MEMORY)
     }
 }
 

@@ -47,7 +47,7 @@ async fn running_slot(app: &App, name: &str, meant: Option<u64>) -> Result<u64, 
     let (status, shown) = (app.status().await?, label(name));
     let current_view = if status.is_stale() { None } else { status.view.as_ref() };
     let view = current_view.ok_or(CommandError::NotNow)?;
-    let Some(progress) = view.role_mark(name).and_then(|mark| mark.progress) else {
+    let Some(progress) = view.role_mark(name).and_then(|record| record.progress) else {
         view.role(name).ok_or_else(|| OrderError::NoSchedule(name.into()))?;
         let detail =
             format!("{shown} has no schedule, and so no run to stop: stop its program where it was started");

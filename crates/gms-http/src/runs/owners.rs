@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use gms_core::ClaimError;
 use gms_core::event::State;
 use gms_core::member::{Access, Member, MemberId};
-use gms_core::roles::{RoleMark, label};
+use gms_core::roles::{JobRecord, label};
 use gms_core::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -111,12 +111,12 @@ impl RunKeeper {
         // `gms jobs forget` drops the job's replicated state, and so frees the name although its runs are
         // kept.
         let has_run =
-            |mark: &RoleMark| mark.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
-        let ran = view.role_marks().find(|(job, mark)| key(job) == key(name) && has_run(mark));
-        if let Some((job, mark)) = ran {
+            |record: &JobRecord| record.progress.is_some_and(|it| it.last.is_some() || it.running.is_some());
+        let ran = view.job_records().find(|(job, record)| key(job) == key(name) && has_run(record));
+        if let Some((job, record)) = ran {
             // Second round: ask for the newest run, starting with the host that had it.
             others.extend(hosts);
-            others.sort_by_key(|member| mark.ran_on.as_ref() != Some(&member.name));
+            others.sort_by_key(|member| record.ran_on.as_ref() != Some(&member.name));
             answers.extend(self.ask_about(job, &others).await);
             answers.push(Ok(Ownership::of(&self.register, &self.store, job)));
         }

@@ -47,7 +47,7 @@ pub(crate) fn stalled_job(look: Look<'_>, since: Timestamp) -> Option<String> {
     let is_stalled = |job: &u8| {
         let mut recent = jobs.log.iter().rev().take_while(|it| it.at >= since);
         history::common_line(look, *job).is_ok_and(|line| line.every.is_some())
-            && view.job_state(&role_of(*job)).and_then(|it| it.progress?.paused_ms).is_none()
+            && view.job_record(&role_of(*job)).and_then(|it| it.progress?.paused_ms).is_none()
             && !recent.any(|it| it.job == *job && matches!(it.record, Record::Started(..) | Record::Ended(_)))
     };
     let job = jobs.hosts.values().flat_map(|host| host.crontab.keys().copied()).find(is_stalled)?;
@@ -161,8 +161,8 @@ impl<R: Rule> EachJob<R> {
         let proposer = look.process_of(&view.coordinator().id);
         let acts_since = proposer.and_then(|index| self.acts_since.get(&index).copied());
         for (job, (history, rule)) in &mut self.jobs {
-            let mark = view.job_state(&role_of(*job)).cloned().unwrap_or_default();
-            let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else {
+            let job_record = view.job_record(&role_of(*job)).cloned().unwrap_or_default();
+            let Some((schedule, progress)) = job_record.schedule.zip(job_record.progress) else {
                 // A new cluster may still restore the job, so its first progress is judged instead.
                 if history.seen.take_if(|old| old.cluster == view.cluster()).is_some()
                     && self.tally.admit(history.keeps_state(look, view.cluster())).is_some()

@@ -61,7 +61,7 @@ impl Observer for BestCandidateOwns {
         if role.to.or_else(|| before?.to).is_some() || self.tally.admit(self.is_calm(look)).is_none() {
             return Ok(());
         }
-        let schedule = view.role_mark(JOB).and_then(|mark| mark.schedule);
+        let schedule = view.role_mark(JOB).and_then(|record| record.schedule);
         let has_right_clock = view.member(&owner).is_some_and(|m| m.clock_error_ms().is_none());
         let better = fit.find(|(m, said)| {
             let is_better = match (m.clock_error_ms().is_none(), has_right_clock) {

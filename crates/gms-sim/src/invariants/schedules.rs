@@ -210,7 +210,7 @@ impl SlotsAreCounted {
     fn check_view(&mut self, look: Look<'_>, by: usize) -> Result<(), String> {
         self.read_clocks(look, by);
         let Some(view) = look.processes[by].view() else { return Ok(()) };
-        let (cluster, mark) = (view.cluster(), view.role_mark(JOB).unwrap_or_default());
+        let (cluster, record) = (view.cluster(), view.role_mark(JOB).unwrap_or_default());
         let is_older = |version| self.newest.get(&cluster).is_none_or(|old| old.progress.version < version);
         // A missed slot from another lineage changes the counts, but not the version.
         let is_copy = |new: &Progress| {
@@ -218,7 +218,7 @@ impl SlotsAreCounted {
             old.is_some_and(|old| old.revision < new.revision && is_copied(look, old, new))
         };
         let Some((schedule, new)) =
-            mark.schedule.zip(mark.progress).filter(|(_, new)| is_older(new.version) || is_copy(new))
+            record.schedule.zip(record.progress).filter(|(_, new)| is_older(new.version) || is_copy(new))
         else {
             return Ok(());
         };

@@ -59,9 +59,9 @@ impl Observer for SchedulesSurvive {
         if self.clusters.insert(view.cluster()) {
             self.foundings.push(look.now);
         }
-        // The mark is the job's entry in the replicated state (the view).
-        let mark = view.role_mark(JOB).unwrap_or_default();
-        let Some((schedule, progress)) = mark.schedule.zip(mark.progress) else { return Ok(()) };
+        // The job's record is part of the replicated state (the view).
+        let record = view.role_mark(JOB).unwrap_or_default();
+        let Some((schedule, progress)) = record.schedule.zip(record.progress) else { return Ok(()) };
         if self.newest.as_ref().is_none_or(|old| {
             (old.progress.version, old.seeds.stamp()) <= (progress.version, view.seeds().stamp())
         }) {

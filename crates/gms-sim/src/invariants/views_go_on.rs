@@ -80,7 +80,7 @@ fn digest_of(base: &View, change: &ViewChange, coordinator: MemberId) -> Digest 
         crashed: change.crashed.iter().map(|r| crashed(&r.member.id, &r.evidence)).collect(),
         expelled: change.expelled.iter().map(expelled).collect(),
         updated: updated(base, &change.view),
-        roles: [roles(base, &change.view), marks(base, &change.view)].concat(),
+        roles: [roles(base, &change.view), records(base, &change.view)].concat(),
         seeds: Some(change.view.seeds()).filter(|seeds| *seeds != base.seeds()).cloned(),
         ..Change::empty(base, coordinator)
     };
@@ -119,10 +119,10 @@ fn roles(base: &View, view: &View) -> Vec<RoleChange> {
 }
 
 /// Rebuilds the changes to the jobs' state, which a view stores as extra rows among its roles.
-fn marks(base: &View, view: &View) -> Vec<RoleChange> {
+fn records(base: &View, view: &View) -> Vec<RoleChange> {
     let mut changes = Vec::new();
     for (with, without, owner) in [(base, view, Owner::Free), (view, base, Owner::Blocked)] {
-        let rows = with.mark_rows().iter().filter(|row| without.role(&row.name).is_none());
+        let rows = with.job_record_rows().iter().filter(|row| without.role(&row.name).is_none());
         changes.extend(rows.map(|row| RoleChange::owner(&row.name, owner)));
     }
     // The row with the durability setting (`Terms`) names no job. A change lists it last, the old

@@ -24,7 +24,7 @@ pub(crate) fn work(outcome: &Outcome, client: usize) -> Vec<&Work> {
 /// The progress of the clients' job, as the first member with a view has it.
 pub(crate) fn job_progress(world: &World) -> Progress {
     let view = world.up().find_map(|process| process.view()).expect("a member has a view");
-    view.role_mark("client-job").and_then(|mark| mark.progress).expect("the job has a schedule")
+    view.role_mark("client-job").and_then(|record| record.progress).expect("the job has a schedule")
 }
 
 /// How long a client of m4 waits for the role after `fault` hits its owner, a client of m3.

@@ -43,7 +43,7 @@ fn a_broken_line_keeps_its_jobs_state() {
                 {{ at = '8s', hosts = '0-2', {change} }}]"
         );
         let world = run(Scenario::from_toml(&text).expect("a valid scenario")).world;
-        // The mark is the job's entry in the replicated state (the view).
+        // The job's record is part of the replicated state (the view).
         assert_eq!(world.view(0).role_mark("job-0").is_some(), is_kept, "{change}");
     }
 }

@@ -4,7 +4,7 @@
 //! tests then check the job's *progress*, the cluster's record of finished and missed runs. The
 //! tests in `planted` reuse the scripts to catch deliberate bugs.
 
-use gms_core::roles::{Outcome, Progress, RoleMark};
+use gms_core::roles::{JobRecord, Outcome, Progress};
 
 use crate::*;
 
@@ -29,12 +29,12 @@ pub(crate) fn crontab(seed: u64, line: &str, faults: &str) -> Scenario {
 }
 
 /// The cluster's replicated state of the job.
-pub(crate) fn mark(world: &World) -> RoleMark {
+pub(crate) fn job_record(world: &World) -> JobRecord {
     world.up().find_map(|process| process.view()?.role_mark("job-0")).expect("the job has had an owner")
 }
 
 pub(crate) fn progress(world: &World) -> Progress {
-    mark(world).progress.expect("the job has a schedule")
+    job_record(world).progress.expect("the job has a schedule")
 }
 
 /// The job's progress at the end of a script, for each of the three ways in which workers connect.
@@ -202,7 +202,7 @@ fn an_owner_without_new_connections_gives_way() {
     for (seed, owner) in [(0, 2), (1, 1)] {
         let world = run(owner_gets_no_connections(seed)).world;
         assert_eq!(
-            mark(&world).ran_on.as_ref(),
+            job_record(&world).ran_on.as_ref(),
             Some(&world.processes()[owner].member().name),
             "seed {seed}"
         );
@@ -217,7 +217,7 @@ fn each_time_runs_once_during_an_edit() {
         let world = run(unnamed_line_is_edited(seed)).world;
         let view = world.up().find_map(|process| process.view()).unwrap();
         let [old, new] =
-            ["job-0000f0", "job-0000f1"].map(|job| view.job_state(job).unwrap().progress.unwrap());
+            ["job-0000f0", "job-0000f1"].map(|job| view.job_record(job).unwrap().progress.unwrap());
         let first_ms = old.from_ms.min(new.from_ms);
         let (last, _) = new.last.unwrap();
         assert_eq!(old.finished + new.finished, last.slot_ms / 1_000 - first_ms / 1_000, "{old:?} {new:?}");
@@ -241,7 +241,7 @@ fn an_edit_holds_up_no_other_line_with_the_same_times() {
         let mut day = crontab(0, "job = 240, every = '1s', hangs = 1", &faults);
         day.faults.sort_by_key(|step| !matches!(step.fault, Fault::NameHost { .. }));
         let world = run(Scenario { run_for: seconds(18), ..day }).world;
-        let progress = |job: &str| world.view(0).job_state(job).and_then(|mark| mark.progress);
+        let progress = |job: &str| world.view(0).job_record(job).and_then(|record| record.progress);
         assert!(progress("job-0000f0").unwrap().running.is_some());
         assert_eq!(progress("job-0000f1").and_then(|it| it.last_result()), None);
         for job in jobs {

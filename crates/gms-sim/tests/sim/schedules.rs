@@ -2,8 +2,8 @@
 //! that all stop.
 //!
 //! `after` runs a crontab line and some faults for a number of seconds, once for each way in which
-//! workers connect. `mark` and `progress` read the cluster's record of the job. With a period of
-//! 20 s, its *slots* (scheduled times) come at about 18 s and 38 s.
+//! workers connect. `job_record` and `progress` read the cluster's record of the job. With a period
+//! of 20 s, its *slots* (scheduled times) come at about 18 s and 38 s.
 //!
 //! All three hosts are *seeds*, which vote and can *found* (bootstrap) a cluster. The member
 //! timeout T is one second.
@@ -11,7 +11,7 @@
 use gms_core::planted::{Planted, plant};
 use gms_core::roles::Outcome;
 
-use crate::jobs::{after, mark, progress};
+use crate::jobs::{after, job_record, progress};
 use crate::sweep::sample;
 
 /// Gives the job to the last host.
@@ -51,9 +51,9 @@ fn a_result_outlasts_the_stop_of_all_hosts() {
             {{ at = '25s', do = 'start', hosts = [0, 1] }}, {{ at = '{owner_returns}s', do = 'start', host = 2 }}",
             prefer_m2(line)
         );
-        for mark in after(36, line, &faults).iter().map(mark) {
-            let result = mark.progress.unwrap().last_result().map(|(run, outcome)| (run.attempt, outcome));
-            assert_eq!(result, Some((1, Outcome::Exited(0))), "{faults}: {mark:?}");
+        for record in after(36, line, &faults).iter().map(job_record) {
+            let result = record.progress.unwrap().last_result().map(|(run, outcome)| (run.attempt, outcome));
+            assert_eq!(result, Some((1, Outcome::Exited(0))), "{faults}: {record:?}");
         }
     }
 }
@@ -72,8 +72,11 @@ fn a_seed_that_missed_the_upgrade_founds_nothing() {
             {{ at = '10s', do = 'crash', host = 1 }}, {{ at = '12s', do = 'start', host = {old} }},
             {{ at = '20s', do = 'start', host = 1 }}"
         );
-        for mark in after(45, "every = '20s'", &faults).iter().map(mark) {
-            assert!(mark.progress.is_some_and(|it| it.paused_ms.is_some() && it.finished == 0), "{mark:?}");
+        for record in after(45, "every = '20s'", &faults).iter().map(job_record) {
+            assert!(
+                record.progress.is_some_and(|it| it.paused_ms.is_some() && it.finished == 0),
+                "{record:?}"
+            );
         }
     }
 }
@@ -95,8 +98,8 @@ fn an_unhealthy_host_holds_its_schedule_for_a_while() {
     let edit = prefer_m2(line) + "{ at = '5s', do = 'job', hosts = [0, 1], every = '10s' },";
     // The old schedule does not come back with its host.
     for (checks, period_ms) in sample([(fails(8, 9) + &fails(19, 9), "20000"), (fails(8, 15), "10000")]) {
-        for mark in after(30, line, &format!("{edit}{checks}")).iter().map(mark) {
-            assert_eq!(mark.schedule.as_deref(), Some(period_ms), "{checks}");
+        for record in after(30, line, &format!("{edit}{checks}")).iter().map(job_record) {
+            assert_eq!(record.schedule.as_deref(), Some(period_ms), "{checks}");
         }
     }
 }

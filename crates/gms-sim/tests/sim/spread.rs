@@ -27,10 +27,10 @@ fn ends(seed: u64, priorities: [i32; 3], faults: &str) -> Vec<(usize, Option<Cau
         let job = view.job(&format!("job-{n}"));
         let (progress, owner) = (job.progress().expect("a schedule"), job.owner.expect("an owner").id);
         assert!(progress.finished > 3 && progress.missed + progress.interrupted == 0, "{job:?}");
-        // The mark is the job's replicated state, with the time and cause of its last move.
-        let mark = job.mark.expect("a mark");
-        assert!(mark.since_ms < progress.from_ms + 40_000, "it still moves: {mark:?}");
-        (world.up().position(|process| process.member().id == owner).expect("the owner is up"), mark.cause)
+        // The job's record has the time and cause of its last move.
+        let record = job.record.expect("a job record");
+        assert!(record.since_ms < progress.from_ms + 40_000, "it still moves: {record:?}");
+        (world.up().position(|process| process.member().id == owner).expect("the owner is up"), record.cause)
     };
     (0..9).map(end).collect()
 }

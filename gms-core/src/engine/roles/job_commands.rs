@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use crate::io::OrderError;
 use crate::model::token::Token;
 use crate::node::Node;
-use crate::roles::{Order, Progress, RoleMark};
+use crate::roles::{JobRecord, Order, Progress};
 use crate::time::Timestamp;
 
 /// Identifies a job command within one process.
@@ -81,10 +81,10 @@ impl PendingCommand {
         if self.committed.is_none() && node.turns().has_order(role) {
             return None;
         }
-        let Some(mark @ &RoleMark { progress: Some(progress), .. }) = view.job_state(role) else {
+        let Some(record @ &JobRecord { progress: Some(progress), .. }) = view.job_record(role) else {
             return Some(Err(OrderError::Unconfirmed));
         };
-        if self.committed.is_none() && mark.has_refused(order, given_in) {
+        if self.committed.is_none() && record.has_refused(order, given_in) {
             return Some(Err(OrderError::Overtaken));
         }
         let committed = *self.committed.get_or_insert(progress);

@@ -1,6 +1,6 @@
 //! The replicated state of a job, and the updates that change it.
 //!
-//! The view keeps a [`RoleMark`] (job state) for each job, so that a new owner can continue where
+//! The view keeps a [`JobRecord`] for each job, so that a new owner can continue where
 //! the last one stopped. For a scheduled job it includes a [`Progress`]. The owner changes that
 //! with an [`Entry`] (job update), and an operator with an [`Order`] (command). A failure queues a
 //! [`Notice`] (notification).
@@ -24,11 +24,11 @@ use super::crontab::{Generation, Hold, Hosts, Listing, Origin};
 
 pub(crate) use orders::OrderStamps;
 
-/// A job's state in the view: its last owner, its schedule and its runs. Locks and shards have
+/// What a view keeps of a job: its last owner, its schedule and its runs. Locks and shards have
 /// none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct RoleMark {
+pub struct JobRecord {
     /// When the present turn began, or else when the last one ended, in milliseconds since 1970.
     pub since_ms: u64,
     /// The member whose turn ended last.
@@ -71,7 +71,7 @@ pub struct RoleMark {
     pub(crate) orders: OrderStamps,
 }
 
-impl RoleMark {
+impl JobRecord {
     /// Whether the job is a line of a crontab.
     pub const fn is_from_crontab(&self) -> bool {
         self.listing.is_some() || self.origin.is_some()

@@ -78,9 +78,8 @@ impl InView {
         let time_us = self.clocks(now).filter(Clocks::agree).and_then(|clocks| clocks.cluster_time_us());
         let limit = self.facts.timing().removal_silence() * AHEAD_MAX;
         self.facts.view.remembered_jobs().filter_map(move |job| {
-            // The mark is the job's state in the view. Its progress is how far the schedule has
-            // run.
-            let progress = job.mark.as_ref().filter(|mark| !mark.is_hidden())?.progress?;
+            // The job's progress is how far the schedule has run.
+            let progress = job.record.as_ref().filter(|record| !record.is_hidden())?.progress?;
             let ahead = progress.lead(time_us? / 1_000);
             (ahead > limit).then(|| Warning::ScheduleInFuture { role: job.role.clone(), ahead })
         })

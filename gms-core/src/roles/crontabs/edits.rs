@@ -55,13 +55,13 @@ struct Line<'a> {
 
 impl<'a> Line<'a> {
     fn new(job: &'a StoredJob) -> Option<Self> {
-        let mark = job.mark.as_ref()?;
+        let record = job.record.as_ref()?;
         Some(Self {
             role: &job.role,
-            schedule: mark.schedule.as_deref()?,
-            listing: mark.listing?,
-            generation: mark.generation?,
-            progress: mark.progress.as_ref()?,
+            schedule: record.schedule.as_deref()?,
+            listing: record.listing?,
+            generation: record.generation?,
+            progress: record.progress.as_ref()?,
             since: job.since,
         })
     }

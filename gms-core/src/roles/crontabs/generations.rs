@@ -34,15 +34,16 @@ impl Reconciler<'_> {
             }
         }
         let changed = jobs.iter().filter_map(|job| {
-            let (old, (class, mark)) = (job.generation?, self.state(job.role)?);
+            let (old, (class, record)) = (job.generation?, self.state(job.role)?);
             let newest_sibling =
                 job.copies.iter().map(|copy| newest[copy]).fold(old.newest_sibling, u32::max);
             let generation = Some(Generation { newest_sibling, ..old });
-            (generation != mark.generation).then(|| (job.role.to_owned(), class, mark.clone(), generation))
+            (generation != record.generation)
+                .then(|| (job.role.to_owned(), class, record.clone(), generation))
         });
-        for (role, class, mut mark, generation) in changed.collect::<Vec<_>>() {
-            mark.generation = generation;
-            self.changes.insert(role, Some((class, mark)));
+        for (role, class, mut record, generation) in changed.collect::<Vec<_>>() {
+            record.generation = generation;
+            self.changes.insert(role, Some((class, record)));
         }
     }
 
@@ -51,10 +52,10 @@ impl Reconciler<'_> {
         let new = self.changes.keys().filter(|role| view.remembered_job(role).is_none());
         let roles = view.remembered_jobs().map(|job| &job.role).chain(new);
         let listed = roles.filter_map(|role| {
-            let (_, mark) = self.state(role)?;
-            let crontab = mark.listing?.origin.crontab;
+            let (_, record) = self.state(role)?;
+            let crontab = record.listing?.origin.crontab;
             let copies = lines(self.offers(role)).map(|(_, line)| (line.crontab, line.version)).collect();
-            Some(Listed { role, crontab, generation: mark.generation, copies })
+            Some(Listed { role, crontab, generation: record.generation, copies })
         });
         listed.collect()
     }

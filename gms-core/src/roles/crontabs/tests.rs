@@ -112,8 +112,11 @@ fn an_order_counts_only_if_its_member_knew_the_last() {
     site.update("j1", JobUpdate { order: Some((0, Order::Pause)), ..late });
     site.update("j0", late);
     assert_eq!(site.paused(), 0b11);
-    let mark = site.test.facts.view.job_state("j0").unwrap();
-    assert_eq!([Order::Resume, Order::Pause].map(|order| mark.has_refused(order, early)), [true, false]);
+    let job_record = site.test.facts.view.job_record("j0").unwrap();
+    assert_eq!(
+        [Order::Resume, Order::Pause].map(|order| job_record.has_refused(order, early)),
+        [true, false]
+    );
     site.update("j0", given_in(Order::Resume, &site));
     // A member of 0.1.11 names no view.
     site.order("j1", Order::Resume);
@@ -192,7 +195,7 @@ fn hidden_jobs_make_room_but_spare_stale_hosts() {
         site.claims[0] = all;
         site.decide(site.test.amended(&id(0), |record| ask(record, &site.claims[0])));
         site.settle();
-        assert_eq!(site.test.facts.view.role_marks().filter(|it| it.1.progress.is_some()).count(), 100);
+        assert_eq!(site.test.facts.view.job_records().filter(|it| it.1.progress.is_some()).count(), 100);
     }
     assert_eq!(site.test.facts.view.room_for_schedules(), 0);
     site.wait(2 * HIDDEN_MS);
@@ -407,7 +410,7 @@ impl Site {
         }));
     }
 
-    /// Returns whether any role or mark has changed.
+    /// Returns whether any role or job record has changed.
     fn decide(&mut self, mut change: Change) -> bool {
         let before = self.known();
         change.roles = self.test.assign(&change);
@@ -428,7 +431,7 @@ impl Site {
     }
 
     fn paused(&self) -> u8 {
-        jobs(|job| self.test.facts.view.job_state(job).and_then(|it| it.progress?.paused_ms).is_some())
+        jobs(|job| self.test.facts.view.job_record(job).and_then(|it| it.progress?.paused_ms).is_some())
     }
 }
 

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use crate::model::roles::crontab::Hold;
-use crate::model::roles::job::{JobUpdate, Order, RoleMark};
+use crate::model::roles::job::{JobRecord, JobUpdate, Order};
 
 use super::{JobInputs, NextJobs, clock_ms};
 
@@ -14,8 +14,8 @@ impl NextJobs<'_> {
     /// Applies the commands that are new in this change, so each counts once.
     //= docs/protocol.md#sc-10
     //= docs/protocol.md#sc-18
-    pub(super) fn apply_commands(&self, mark: &mut RoleMark, role: &str, inputs: &JobInputs<'_>) {
-        if mark.progress.is_none() {
+    pub(super) fn apply_commands(&self, record: &mut JobRecord, role: &str, inputs: &JobInputs<'_>) {
+        if record.progress.is_none() {
             return;
         }
         let requests = self.facts.view.requests();
@@ -28,17 +28,17 @@ impl NextJobs<'_> {
         // The first overtakes the others, so take the one that was probably given last.
         new.sort_by_key(|(_, given_in)| Reverse(*given_in));
         for (order, given_in) in new {
-            if mark.orders.have_overtaken(given_in, self.token()) {
-                mark.orders.dropped = self.token();
+            if record.orders.have_overtaken(given_in, self.token()) {
+                record.orders.dropped = self.token();
             } else {
-                self.apply_command(mark, role, order);
+                self.apply_command(record, role, order);
             }
-            mark.orders.newest = self.token();
+            record.orders.newest = self.token();
         }
     }
 
-    fn apply_command(&self, mark: &mut RoleMark, role: &str, order: Order) {
-        let (view, Some(progress)) = (&self.facts.view, &mut mark.progress) else { return };
+    fn apply_command(&self, record: &mut JobRecord, role: &str, order: Order) {
+        let (view, Some(progress)) = (&self.facts.view, &mut record.progress) else { return };
         let turn = view.role(role).filter(|role| role.member().is_some()).map(|role| view.turn_token(role));
         let mut now_ms = clock_ms(self.facts);
         if order == Order::Resume && self.facts.schedules_start_ms().is_none() {
@@ -46,7 +46,7 @@ impl NextJobs<'_> {
             now_ms = now_ms.max(progress.through_ms()).max(progress.from_ms);
         }
         if let Some(listing) =
-            mark.listing.as_mut().filter(|it| it.hold == Hold::Held && order == Order::Pause)
+            record.listing.as_mut().filter(|it| it.hold == Hold::Held && order == Order::Pause)
         {
             // The job is paused already, but an operator's pause must outlast the hold.
             //= docs/protocol.md#sc-21
@@ -58,8 +58,8 @@ impl NextJobs<'_> {
 
     /// Whether an operator asks to forget the job, and no command has reached it since.
     //= docs/protocol.md#sc-18
-    pub(super) fn forgets(&self, mark: &RoleMark, inputs: &JobInputs<'_>) -> bool {
-        let is_late = |update: &JobUpdate| mark.orders.have_overtaken(update.forget_given_in, self.token());
+    pub(super) fn forgets(&self, record: &JobRecord, inputs: &JobInputs<'_>) -> bool {
+        let is_late = |update: &JobUpdate| record.orders.have_overtaken(update.forget_given_in, self.token());
         inputs.updates.values().any(|update| update.forget && !is_late(update))
     }
 }

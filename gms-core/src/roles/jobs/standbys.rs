@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use crate::member::{Member, MemberId};
 use crate::model::roles::candidacy::Report;
 use crate::model::roles::crontab::{CRONTAB_PREFIX, Hold};
-use crate::model::roles::job::{Cause, RoleMark};
+use crate::model::roles::job::{Cause, JobRecord};
 use crate::roles::failover::has_two_hosts;
 
 use super::{JobInputs, NextJobs};
@@ -25,7 +25,7 @@ impl<'a> NextJobs<'a> {
         planted!(StandbysAreNotedLate => return Vec::new());
         let view = &self.facts.view;
         // A job that is leaving its crontab needs no standby.
-        let lacks_it = |mark: &RoleMark| !mark.had_standby && mark.hold() == Hold::Free;
+        let lacks_it = |record: &JobRecord| !record.had_standby && record.hold() == Hold::Free;
         // Count the candidates in one pass. Searching all members for each job would slow every view.
         let mut counts = BTreeMap::<&str, usize>::new();
         for &host in &self.hosts {
@@ -36,7 +36,7 @@ impl<'a> NextJobs<'a> {
                     requests.details().get(&index).is_some_and(|it| it.is_service)
                         && !request.role.starts_with(CRONTAB_PREFIX)
                 };
-                if view.job_state(&request.role).map_or_else(is_service, lacks_it) {
+                if view.job_record(&request.role).map_or_else(is_service, lacks_it) {
                     *counts.entry(request.role.as_str()).or_default() += requests.candidates(index).len();
                 }
             }
@@ -53,19 +53,20 @@ impl<'a> NextJobs<'a> {
     pub(super) fn follow_standbys(
         &self,
         role: &str,
-        mark: &mut RoleMark,
+        record: &mut JobRecord,
         inputs: &JobInputs<'_>,
         is_wanted: bool,
     ) {
         let forgets = inputs.updates.values().any(|update| update.forgets_standbys);
-        let is_recorded = (mark.had_standby || inputs.inherited == Some(true)) && !forgets;
-        // The mark may not show the standby yet that this change takes away.
+        let is_recorded = (record.had_standby || inputs.inherited == Some(true)) && !forgets;
+        // The job's record may not show the standby yet that this change takes away.
         let had_one = is_recorded || self.facts.view.has_standby(role);
         // A close may be a mere restart, and must not hide that another host has failed.
-        let is_planned =
-            self.ends_as_planned(role, mark, inputs) && (forgets || !self.facts.view.has_lost_standbys(role));
-        mark.had_standby = had_one && !is_planned || self.has_standby(role);
-        mark.others_finished = !mark.had_standby && if is_planned { is_wanted } else { mark.others_finished };
+        let is_planned = self.ends_as_planned(role, record, inputs)
+            && (forgets || !self.facts.view.has_lost_standbys(role));
+        record.had_standby = had_one && !is_planned || self.has_standby(role);
+        record.others_finished =
+            !record.had_standby && if is_planned { is_wanted } else { record.others_finished };
     }
 
     fn has_standby(&self, role: &str) -> bool {
@@ -73,8 +74,8 @@ impl<'a> NextJobs<'a> {
     }
 
     /// Whether members quit the job in this change, and all of them have finished.
-    fn ends_as_planned(&self, role: &str, mark: &RoleMark, inputs: &JobInputs<'_>) -> bool {
-        if inputs.quitters.is_empty() || mark.schedule.is_some() || role.starts_with(CRONTAB_PREFIX) {
+    fn ends_as_planned(&self, role: &str, record: &JobRecord, inputs: &JobInputs<'_>) -> bool {
+        if inputs.quitters.is_empty() || record.schedule.is_some() || role.starts_with(CRONTAB_PREFIX) {
             return false;
         }
         let view = &self.facts.view;
@@ -82,7 +83,7 @@ impl<'a> NextJobs<'a> {
         // role, the cause is that of an earlier turn, and says nothing about the quitters.
         let goes_on = view.owner_record(role).is_some_and(|owner| !inputs.quitters.contains(&owner.id));
         let has_ended_badly = matches!(
-            mark.cause,
+            record.cause,
             Some(Cause::Failed | Cause::Unhealthy | Cause::ClientLost | Cause::Crashed | Cause::Unreachable)
         );
         let has_finished = |id: &MemberId| {

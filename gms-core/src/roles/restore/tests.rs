@@ -15,8 +15,8 @@ fn start(test: &Fixture, slot_ms: u64) -> Change {
     let progress =
         Progress { running, next_ms: Some(slot_ms + 10), finished: slot_ms, ..Progress::default() };
     let progress = Some(progress.renewed(Token(test.facts.view.token().0 + 1)));
-    let mark = RoleMark { schedule: Some("s".into()), progress, ..RoleMark::default() };
-    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
+    let record = JobRecord { schedule: Some("s".into()), progress, ..JobRecord::default() };
+    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, record)) };
     Change { roles: test.facts.view.job_rows(&[job]), ..test.empty() }
 }
 
@@ -113,9 +113,10 @@ fn founders_without_a_snapshot_wait_for_a_missing_seed_in_the_grace_period() {
 //= docs/protocol.md#sc-9
 fn no_order_returns_after_a_rollback() {
     let mut old = running(true);
-    let mut mark = old.facts.view.role_mark("job").unwrap();
-    mark.progress = mark.progress.map(|it| Progress { paused_ms: Some(11), requested_ms: Some(12), ..it });
-    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, mark)) };
+    let mut record = old.facts.view.role_mark("job").unwrap();
+    record.progress =
+        record.progress.map(|it| Progress { paused_ms: Some(11), requested_ms: Some(12), ..it });
+    let job = JobChange { role: "job".into(), state: Some((Class::Schedule, record)) };
     old.install(Change { roles: old.facts.view.job_rows(&[job]), ..old.empty() });
     for rolled_back in 1..=3 {
         let mut snapshots = [0, 1, 2].map(|n| (n, snapshot(&old, n, None).for_disk(&member(0))));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::event::Event;
 use crate::member::MemberId;
-use crate::model::roles::job::{JobUpdate, RoleMark};
+use crate::model::roles::job::{JobRecord, JobUpdate};
 use crate::model::roles::request::Kind;
 use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::model::token::Token;
@@ -124,7 +124,7 @@ impl Turns {
         let may_preempt =
             self.requested.get(role).is_some_and(|it| it.options.candidate.preempt_after.is_some());
         let forgets = self.updates.get(role).is_some_and(|update| update.forget);
-        let revision = || Some(facts?.view.job_state(role)?.progress?.revision);
+        let revision = || Some(facts?.view.job_record(role)?.progress?.revision);
         let awaits_disks = wanted.is_some() && safe != Token::MAX && revision() > Some(safe);
         has_ended || may_preempt || forgets || awaits_disks
     }
@@ -212,10 +212,10 @@ impl Turns {
         let is_quitting = !self.requested.contains_key(role) && me.job_index(role).is_some();
         update.is_orphaned &= is_quitting;
         let withdrawn = (!self.requested.contains_key(role)).then_some(me.id);
-        let is_late = |mark: &RoleMark| mark.orders.have_overtaken(update.forget_given_in, view.token());
+        let is_late = |record: &JobRecord| record.orders.have_overtaken(update.forget_given_in, view.token());
         update.forget = update.forget
             && view.can_forget_without(role, withdrawn)
-            && !view.job_state(role).is_some_and(is_late);
+            && !view.job_record(role).is_some_and(is_late);
         update.forget_given_in = update.forget_given_in.filter(|_| update.forget);
         update.forgets_standbys = update.forgets_standbys && (is_quitting || view.has_lost_standbys(role));
         if *update == JobUpdate::default() {

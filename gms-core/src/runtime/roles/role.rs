@@ -209,7 +209,7 @@ impl Gms {
         }
     }
 
-    /// Deletes the [stored state](crate::View::role_marks) of a job that has no candidates.
+    /// Deletes the [stored state](crate::View::job_records) of a job that has no candidates.
     ///
     /// # Errors
     ///
@@ -225,7 +225,7 @@ impl Gms {
         }
         let view =
             views.borrow().clone().filter(|view| !view.can_forget(&role)).ok_or(CommandError::NotNow)?;
-        // There is nothing left to forget. If the stored state (the "mark") still exists, that is
+        // There is nothing left to forget. If the job's record still exists, that is
         // because a candidate has appeared in the meantime.
         if view.role_mark(&role).is_some() { Err(ForgetError::Wanted(role)) } else { Ok(()) }
     }

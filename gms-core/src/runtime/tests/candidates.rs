@@ -71,7 +71,7 @@ async fn a_result_outlives_its_owner_until_forgotten() {
 async fn only_a_crashed_members_job_stays_visible() {
     let [m0, _m1, m2] = ready(&MemoryNetwork::new()).await;
     let (_job, ended, _lock) = (m2.role("job"), m2.role("ended"), soon(m2.lock("lock")).await);
-    until(&m0, |view| view.role_marks().count() == 2).await;
+    until(&m0, |view| view.job_records().count() == 2).await;
     drop(ended);
     // An owner that is slow to confirm its turn loses it, and then gets another.
     let has_owner = |view: &View| view.role("job").is_some_and(|role| role.member().is_some());
@@ -82,7 +82,7 @@ async fn only_a_crashed_members_job_stays_visible() {
     // voters' reports of an absent owner (ro-7), which end the turn as `Unreachable`.
     m0.suspect(m2.me().id, "it has stopped").await.unwrap();
     until(&m0, |view| view.roles().is_empty()).await;
-    assert_eq!((m0.view().unwrap().role_marks().count(), cause(&m0)), (1, Some(Cause::Crashed)));
+    assert_eq!((m0.view().unwrap().job_records().count(), cause(&m0)), (1, Some(Cause::Crashed)));
 }
 
 #[gms_lab::test]

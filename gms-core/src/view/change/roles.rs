@@ -64,7 +64,8 @@ impl View {
         let (Some(before), Some(after)) = (old.remembered_job(job), self.remembered_job(job)) else {
             return false;
         };
-        let marks = before.mark.as_ref().zip(after.mark.as_ref());
-        before.class == after.class && marks.is_some_and(|(before, after)| before.differs_only_in_runs(after))
+        let job_records = before.record.as_ref().zip(after.record.as_ref());
+        before.class == after.class
+            && job_records.is_some_and(|(before, after)| before.differs_only_in_runs(after))
     }
 }

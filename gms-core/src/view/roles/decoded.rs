@@ -2,20 +2,20 @@
 //!
 //! A role is a job, lock or shard with one owner at a time. The first wire format had no fields for
 //! details such as schedules. So the details of requests travel as extension bytes in member
-//! records. Job state (a [`RoleMark`]) is encoded in the names of special rows of the role table.
+//! records. A [`JobRecord`] is encoded in the names of special rows of the role table.
 //!
 //! Both are decoded on first use, and the result is shared with later views until it changes. The
 //! encoded form stays authoritative: the view's digest is based on it, and it preserves data that
 //! only a later build can read.
 //!
-//! In names, a *mark* is a job's state, and a *turn* is one term of ownership. `Terms` is
-//! unrelated: it holds the cluster's schedule settings.
+//! A *turn* is one term of ownership. `Terms` is unrelated: it holds the cluster's schedule
+//! settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::{MemberId, is_name};
 use crate::model::roles::crontab::{CRONTAB_PREFIX, Hosts};
-use crate::model::roles::job::{Class, Progress, RoleMark, Terms};
+use crate::model::roles::job::{Class, JobRecord, Progress, Terms};
 use crate::model::roles::request::ROLES_MAX;
 use crate::model::token::Token;
 use crate::view::pages::Page;
@@ -35,7 +35,7 @@ pub(crate) struct StoredJob {
     /// Whether the job is plain, scheduled, or an orphan whose last would-be owner crashed.
     pub(crate) class: Class,
     /// The job's state, or `None` if this build can't read it.
-    pub(crate) mark: Option<RoleMark>,
+    pub(crate) record: Option<JobRecord>,
     /// The view that last changed it.
     pub(crate) since: ViewId,
 }
@@ -50,12 +50,12 @@ pub(in crate::view) struct Jobs {
 impl Jobs {
     fn decode(rows: &[Role]) -> Self {
         let decode = |row: &Role| {
-            let (role, class, mark) = v2::read_job_row(&row.name);
-            StoredJob { role: role.to_owned(), class, mark, since: row.since }
+            let (role, class, record) = v2::read_job_row(&row.name);
+            StoredJob { role: role.to_owned(), class, record, since: row.since }
         };
         let list: Vec<StoredJob> =
             rows.iter().take_while(|row| v2::is_job_row(&row.name)).map(decode).collect();
-        let progress = list.iter().filter_map(|job| job.mark.as_ref()?.progress.as_ref());
+        let progress = list.iter().filter_map(|job| job.record.as_ref()?.progress.as_ref());
         Self {
             schedules: list.iter().filter(|job| job.class == Class::Schedule).count(),
             newest_revision: progress.map(|progress| progress.revision).max(),
@@ -72,7 +72,7 @@ fn jobs_in(page: &Page<Role>) -> &Jobs {
 #[derive(Debug)]
 pub(crate) struct JobChange {
     pub(crate) role: String,
-    pub(crate) state: Option<(Class, RoleMark)>,
+    pub(crate) state: Option<(Class, JobRecord)>,
 }
 
 impl JobChange {
@@ -82,27 +82,28 @@ impl JobChange {
     }
 
     /// Decodes a row from a previous cluster's snapshot, if it holds a schedule.
-    pub(crate) fn read_schedule(row: &str) -> Option<(&str, RoleMark)> {
-        let (role, class, mark) = v2::read_job_row(row);
-        if class == Class::Schedule && is_name(role) { Some((role, mark?)) } else { None }
+    pub(crate) fn read_schedule(row: &str) -> Option<(&str, JobRecord)> {
+        let (role, class, record) = v2::read_job_row(row);
+        if class == Class::Schedule && is_name(role) { Some((role, record?)) } else { None }
     }
 
     /// Decodes a row from a previous cluster's snapshot, if it holds a crontab's hosts.
     pub(crate) fn read_crontab(row: &str) -> Option<Self> {
-        let (role, class, mark) = v2::read_job_row(row);
-        let mark = mark.filter(|mark| mark.hosts.is_some() && class != Class::Schedule && is_name(role))?;
-        Some(Self { role: role.into(), state: Some((Class::Orphan, mark)) })
+        let (role, class, record) = v2::read_job_row(row);
+        let record =
+            record.filter(|record| record.hosts.is_some() && class != Class::Schedule && is_name(role))?;
+        Some(Self { role: role.into(), state: Some((Class::Orphan, record)) })
     }
 
     /// Decodes a row from a previous cluster's snapshot, if it holds a service. Returns its name,
     /// and whether it had a standby.
     pub(crate) fn read_service(row: &str) -> Option<(&str, bool)> {
-        let (role, class, mark) = v2::read_job_row(row);
-        (class != Class::Schedule && !role.starts_with(CRONTAB_PREFIX)).then_some((role, mark?.had_standby))
+        let (role, class, record) = v2::read_job_row(row);
+        (class != Class::Schedule && !role.starts_with(CRONTAB_PREFIX)).then_some((role, record?.had_standby))
     }
 
     pub(crate) fn row(&self) -> Option<String> {
-        self.state.as_ref().map(|(class, mark)| v2::job_row(&self.role, *class, mark))
+        self.state.as_ref().map(|(class, record)| v2::job_row(&self.role, *class, record))
     }
 }
 
@@ -133,18 +134,18 @@ impl View {
         addresses.iter().find(|(_, turns)| turns.contains(&turn)).map(|(address, _)| address.as_str())
     }
 
-    /// Returns the job state that the cluster keeps for a role.
-    pub fn role_mark(&self, role: &str) -> Option<RoleMark> {
-        self.job_state(role).filter(|mark| !mark.is_hidden()).cloned()
+    /// Returns a copy of a job's record.
+    pub fn role_mark(&self, role: &str) -> Option<JobRecord> {
+        self.job_record(role).filter(|record| !record.is_hidden()).cloned()
     }
 
-    /// Returns the state of every job, sorted by role name.
+    /// Returns the record of every job, sorted by role name.
     ///
     /// A scheduled job, or a job whose last would-be owner crashed, keeps its state until an
     /// operator deletes it. [`View::roles`] may not list such jobs.
-    pub fn role_marks(&self) -> impl Iterator<Item = (&str, RoleMark)> {
+    pub fn job_records(&self) -> impl Iterator<Item = (&str, JobRecord)> {
         self.remembered_jobs().filter_map(|job| {
-            Some((job.role.as_str(), job.mark.as_ref().filter(|it| !it.is_hidden())?.clone()))
+            Some((job.role.as_str(), job.record.as_ref().filter(|it| !it.is_hidden())?.clone()))
         })
     }
 
@@ -158,7 +159,7 @@ impl View {
         let is_before = |job: &StoredJob| job.role.as_str() < CRONTAB_PREFIX;
         let jobs = self.job_pages().flat_map(move |jobs| &jobs.list[jobs.list.partition_point(is_before)..]);
         jobs.take_while(|job| job.role.starts_with(CRONTAB_PREFIX))
-            .filter_map(|job| Some((job.role.as_str(), job.mark.as_ref()?.hosts.as_deref()?)))
+            .filter_map(|job| Some((job.role.as_str(), job.record.as_ref()?.hosts.as_deref()?)))
     }
 
     pub(crate) fn remembered_job(&self, role: &str) -> Option<&StoredJob> {
@@ -194,14 +195,14 @@ impl View {
     }
 
     /// As [`View::role_mark`], without a copy, and also for a job that its crontab has hidden.
-    pub fn job_state(&self, role: &str) -> Option<&RoleMark> {
-        self.remembered_job(role)?.mark.as_ref()
+    pub fn job_record(&self, role: &str) -> Option<&JobRecord> {
+        self.remembered_job(role)?.record.as_ref()
     }
 
     /// Returns a schedule's progress, if `turn` is the token of its current term of ownership.
     pub(crate) fn progress(&self, role: &str, turn: Token) -> Option<Progress> {
         self.role(role).filter(|role| self.turn_token(role) == turn)?;
-        self.job_state(role)?.progress
+        self.job_record(role)?.progress
     }
 
     /// Whether the job has stored state, but no member requests it.
@@ -215,7 +216,7 @@ impl View {
         is_name(role)
             && self
                 .remembered_job(role)
-                .is_some_and(|job| !job.mark.as_ref().is_some_and(RoleMark::is_hidden))
+                .is_some_and(|job| !job.record.as_ref().is_some_and(JobRecord::is_hidden))
             && self
                 .records_having(Having::Roles)
                 .all(|m| m.job_index(role).is_none() || Some(m.id) == withdrawn)
@@ -258,15 +259,15 @@ impl View {
     /// are already missed.
     pub(crate) fn schedule_rows(&self) -> impl Iterator<Item = &str> {
         let jobs = self.remembered_jobs().zip(self.roles.iter());
-        let is_kept = |mark: &RoleMark| mark.hosts.is_some() || mark.had_standby;
+        let is_kept = |record: &JobRecord| record.hosts.is_some() || record.had_standby;
         jobs.filter(move |(job, _)| {
-            matches!(job.class, Class::Schedule | Class::Orphan) || job.mark.as_ref().is_some_and(is_kept)
+            matches!(job.class, Class::Schedule | Class::Orphan) || job.record.as_ref().is_some_and(is_kept)
         })
         .map(|(_, row)| row.name.as_str())
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
-    pub fn mark_rows(&self) -> &[Role] {
+    pub fn job_record_rows(&self) -> &[Role] {
         &self.roles.as_slice()[..self.job_count()]
     }
 

@@ -174,7 +174,7 @@ impl View {
 
     /// Whether a handover of this role waits by design: for a scheduled run, or for a lock's holder.
     pub fn lets_work_finish(&self, role: &Role) -> bool {
-        let run = self.job_state(&role.name).and_then(|mark| mark.progress?.running);
+        let run = self.job_record(&role.name).and_then(|job_record| job_record.progress?.running);
         run.is_some_and(|run| run.turn == self.turn_token(role)) || self.is_lock(&role.name)
     }
 }

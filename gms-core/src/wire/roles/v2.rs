@@ -8,9 +8,9 @@
 //! description of a would-be owner) or a job update. Each attribute has the layout `request index
 //! (2), tag (1), length (2), value`.
 //!
-//! The second is the view's table of roles (jobs, locks and shards). A job's state, or *mark*
-//! ([`RoleMark`]), is encoded in the name of a hidden row: `NUL, role, NUL, class letter, state`.
-//! The class tells plain jobs, scheduled jobs and orphans (whose last candidate crashed) apart.
+//! The second is the view's table of roles (jobs, locks and shards). A [`JobRecord`] is encoded in
+//! the name of a hidden row: `NUL, role, NUL, class letter, state`. The class tells plain jobs,
+//! scheduled jobs and orphans (whose last candidate crashed) apart.
 //!
 //! `message/v2.rs` does the same for messages.
 
@@ -18,7 +18,7 @@ mod touched;
 
 use std::collections::BTreeMap;
 
-use crate::model::roles::job::{Class, JobUpdate, RoleMark, Terms};
+use crate::model::roles::job::{Class, JobRecord, JobUpdate, Terms};
 use crate::model::roles::options::{is_address, is_schedule};
 use crate::model::roles::request::{Kind, RequestDetails};
 use crate::model::token::Token;
@@ -248,8 +248,8 @@ pub(crate) fn is_job_row(name: &str) -> bool {
 }
 
 /// Encodes a job's state as a row name.
-pub(crate) fn job_row(role: &str, class: Class, mark: &RoleMark) -> String {
-    row(role, class, v3::mark_bytes(mark))
+pub(crate) fn job_row(role: &str, class: Class, record: &JobRecord) -> String {
+    row(role, class, v3::job_record_bytes(record))
 }
 
 /// Encodes the cluster-wide [`Terms`] (whether schedules are durable) as a row name. Its role is
@@ -290,10 +290,10 @@ fn read_row(row: &str) -> (&str, Class, Vec<u8>) {
 }
 
 /// Decodes a row name into the job's name, its class and, if this build can read it, its state.
-pub(crate) fn read_job_row(row: &str) -> (&str, Class, Option<RoleMark>) {
+pub(crate) fn read_job_row(row: &str) -> (&str, Class, Option<JobRecord>) {
     let (role, class, bytes) = read_row(row);
-    let mark = if class == Class::Terms { None } else { v3::read_mark(&bytes) };
-    (role, class, mark)
+    let record = if class == Class::Terms { None } else { v3::read_job_record(&bytes) };
+    (role, class, record)
 }
 
 pub(crate) fn is_terms_row(row: &str) -> bool {

@@ -1,17 +1,16 @@
 //! Encodes what wire version 3 adds to job state and to candidates.
 //!
-//! A job's replicated state ([`RoleMark`]) travels in the membership view, and builds of different
-//! ages must all read it. So a value starts with its version 2 encoding, whose readers ignore
-//! trailing bytes. Then come optional *fields*, each with a one-byte tag, a one-byte length and a
-//! value. Job updates and candidates (would-be owners of a role) grow in the same way.
+//! A [`JobRecord`] travels in the membership view, and builds of different ages must all read it.
+//! So a value starts with its version 2 encoding, whose readers ignore trailing bytes. Then come
+//! optional *fields*, each with a one-byte tag, a one-byte length and a value. Job updates and
+//! candidates (would-be owners of a role) grow in the same way.
 //!
 //! An older build may propose the next view, and so rewrite the state. It copies unknown fields
 //! unchanged, so a new field needs no new version. But that field must stay correct when the older
 //! build changes the data around it.
 //!
-//! In names, a *mark* is a job's state, and its *progress* tracks the scheduled runs. An *entry* is
-//! the owner's update to it, an *order* is an operator's command, and a *notice* is a queued
-//! failure notification.
+//! A job's *progress* tracks the scheduled runs. An *entry* is the owner's update to it, an *order*
+//! is an operator's command, and a *notice* is a queued failure notification.
 
 mod ends;
 mod layout;
@@ -19,7 +18,7 @@ mod layout;
 use crate::model::roles::candidacy::{Candidacy, Findings, Report};
 use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
 use crate::model::roles::job::{
-    Cause, Entry, Gap, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, RoleMark, Run,
+    Cause, Entry, Gap, JobRecord, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, Run,
 };
 use crate::wire::decode::{read_large_value, read_value, value_bytes};
 use crate::wire::fields::{fields, value_of, write_field};
@@ -27,7 +26,7 @@ use crate::wire::fields::{fields, value_of, write_field};
 /// Maximum size of a job's encoded state, with all fields, in the view's role table.
 pub(crate) const JOB_ROW_BYTES_MAX: usize = 1_536;
 
-// The tags of a job state's fields. `mark_bytes` shows which value each one carries.
+// The tags of a job record's fields. `job_record_bytes` shows which value each one carries.
 const REVISION: u8 = 1;
 const PAUSED: u8 = 2;
 const REQUESTED: u8 = 3;
@@ -114,7 +113,7 @@ fn split_progress(bytes: &mut Vec<u8>, progress: Progress) -> layout::Progress {
         succeeded_ms,
         notices,
         notices_made,
-        // These two come later, in `mark_bytes`.
+        // These two come later, in `job_record_bytes`.
         passed_ms: _,
         stop_ms: _,
     } = progress;
@@ -145,8 +144,8 @@ fn split_progress(bytes: &mut Vec<u8>, progress: Progress) -> layout::Progress {
 
 /// Encodes a job's state with its fields, including the unknown ones that it was read with.
 //= docs/protocol.md#wr-20
-pub(in crate::wire) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
-    let RoleMark {
+pub(in crate::wire) fn job_record_bytes(record: &JobRecord) -> Vec<u8> {
+    let JobRecord {
         since_ms,
         last_owner,
         cause,
@@ -162,7 +161,7 @@ pub(in crate::wire) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
         is_spreading,
         orders,
         generation,
-    } = mark.clone();
+    } = record.clone();
     let bytes = &mut Vec::new();
     let plain_progress = progress.map(|it| split_progress(bytes, it));
     write_field(bytes, RAN_ON, ran_on);
@@ -186,54 +185,54 @@ pub(in crate::wire) fn mark_bytes(mark: &RoleMark) -> Vec<u8> {
     // The base encoding lacks that cause.
     let cause = if was_spread { Some(Cause::Released) } else { cause };
     let mut whole =
-        value_bytes(&layout::Mark { since_ms, last_owner, cause, schedule, progress: plain_progress });
+        value_bytes(&layout::JobRecord { since_ms, last_owner, cause, schedule, progress: plain_progress });
     whole.append(bytes);
     whole
 }
 
 /// Decodes a job's state. A snapshot from a cluster at wire version 2 has no fields.
-pub(in crate::wire) fn read_mark(bytes: &[u8]) -> Option<RoleMark> {
-    let (mark, rest) = read_value::<layout::Mark>(bytes)?;
-    let mut mark = mark.into_model();
-    read_mark_fields(&mut mark, rest);
-    Some(mark)
+pub(in crate::wire) fn read_job_record(bytes: &[u8]) -> Option<JobRecord> {
+    let (record, rest) = read_value::<layout::JobRecord>(bytes)?;
+    let mut record = record.into_model();
+    read_job_record_fields(&mut record, rest);
+    Some(record)
 }
 
-fn read_mark_fields(mark: &mut RoleMark, bytes: &[u8]) {
+fn read_job_record_fields(record: &mut JobRecord, bytes: &[u8]) {
     for (tag, field) in fields(bytes) {
-        match (tag, &mut mark.progress) {
-            (HAD_STANDBY, _) => mark.had_standby = value_of(field) == Some(true),
-            (OTHERS_FINISHED, _) => mark.others_finished = value_of(field) == Some(true),
+        match (tag, &mut record.progress) {
+            (HAD_STANDBY, _) => record.had_standby = value_of(field) == Some(true),
+            (OTHERS_FINISHED, _) => record.others_finished = value_of(field) == Some(true),
             (ORDER_STAMPS, _) => {
                 let (newest, dropped) = value_of(field).unwrap_or_default();
-                mark.orders = OrderStamps { newest, dropped };
+                record.orders = OrderStamps { newest, dropped };
             }
-            (GENERATION, _) => mark.generation = value_of(field),
-            (RAN_ON, _) => mark.ran_on = value_of(field),
+            (GENERATION, _) => record.generation = value_of(field),
+            (RAN_ON, _) => record.ran_on = value_of(field),
             (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
                 read_progress_field(progress, tag, field);
             }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
-            (ORIGIN..=HOSTS, _) => drop(read_crontab_field(mark, tag, field)),
-            _ => mark.unknown.extend(field),
+            (ORIGIN..=HOSTS, _) => drop(read_crontab_field(record, tag, field)),
+            _ => record.unknown.extend(field),
         }
     }
 }
 
-fn read_crontab_field(mark: &mut RoleMark, tag: u8, field: &[u8]) -> Option<()> {
+fn read_crontab_field(record: &mut JobRecord, tag: u8, field: &[u8]) -> Option<()> {
     match tag {
-        ORIGIN => mark.origin = value_of(field),
-        OLD_VERSIONS => mark.hosts.get_or_insert_default().old_versions = value_of(field)?,
-        OLD_HOSTS => mark.hosts.as_mut()?.old_hosts = value_of(field)?,
-        LISTING => mark.listing = value_of(field),
-        HOSTS => mark.hosts.as_mut()?.list = value_of(field).filter(|it: &Vec<_>| it.len() <= HOSTS_MAX)?,
+        ORIGIN => record.origin = value_of(field),
+        OLD_VERSIONS => record.hosts.get_or_insert_default().old_versions = value_of(field)?,
+        OLD_HOSTS => record.hosts.as_mut()?.old_hosts = value_of(field)?,
+        LISTING => record.listing = value_of(field),
+        HOSTS => record.hosts.as_mut()?.list = value_of(field).filter(|it: &Vec<_>| it.len() <= HOSTS_MAX)?,
         _ => {
             let was_spread: bool;
-            (mark.is_spreading, was_spread) = value_of(field)?;
-            // `cause` says why the last owner lost the job, and `mark_bytes` wrote `Spread` as
-            // `Released`. In a stored row, an older build may have set another cause since.
-            if was_spread && mark.cause == Some(Cause::Released) {
-                mark.cause = Some(Cause::Spread);
+            (record.is_spreading, was_spread) = value_of(field)?;
+            // `cause` says why the last owner lost the job, and `job_record_bytes` wrote `Spread`
+            // as `Released`. In a stored row, an older build may have set another cause since.
+            if was_spread && record.cause == Some(Cause::Released) {
+                record.cause = Some(Cause::Spread);
             }
         }
     }

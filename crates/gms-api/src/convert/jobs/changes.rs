@@ -1,8 +1,8 @@
 //! Compares two views, and lists what happened to each job.
 //!
 //! Views hold only state, so events and `gms why` get their moves, runs and failures from this comparison. A
-//! *turn* is one period of ownership, known by its token. A *mark* is a job's record in the view. A *role*
-//! is a job's internal name, and a *slot* is the time for which a run is scheduled.
+//! *turn* is one period of ownership, known by its token. A *role* is a job's internal name, and a *slot* is
+//! the time for which a run is scheduled.
 //!
 //! A *missed* slot never started. Usually the next run counts it, in `Run::missed`. A *passed* slot
 //! is a missed one that no run records, such as one that the owner skipped during a long run.
@@ -50,7 +50,7 @@ pub fn job_changes(before: Option<&View>, change: &ViewChange, at: &str) -> Vec<
             diff.record_current_owner();
         } else if has_moved {
             diff.record_move(&old, cause);
-        } else if old.owner.is_none() && old.mark.is_some() && diff.job.mark.is_none() {
+        } else if old.owner.is_none() && old.record.is_some() && diff.job.record.is_none() {
             diff.record(Kind::Forgotten, format!("the cluster forgot {}", label(role)));
         }
     }
@@ -75,11 +75,11 @@ fn missed_at(run: Run) -> MissedTimes {
     MissedTimes { slot_ms: run.slot_ms, before: was_attempted, count }
 }
 
-/// Why a turn ended. Without a mark, the views show the common causes.
+/// Why a turn ended. Without the job's record, the views show the common causes.
 fn cause(change: &ViewChange, before: &View, role: &str, owner: &Member) -> Option<Cause> {
-    if let Some(mark) = change.view.role_mark(role) {
-        let is_about_owner = mark.last_owner.as_ref() == Some(&owner.name);
-        return if is_about_owner { mark.cause } else { None };
+    if let Some(record) = change.view.role_mark(role) {
+        let is_about_owner = record.last_owner.as_ref() == Some(&owner.name);
+        return if is_about_owner { record.cause } else { None };
     }
     let causes = [
         (change.crashed.iter().any(|it| it.member.id == owner.id), Cause::Crashed),
@@ -139,15 +139,15 @@ impl JobDiff<'_> {
 
     /// Records the current owner of a job whose last move this member did not see.
     fn record_current_owner(&mut self) {
-        let mark = self.job.mark.as_ref();
-        if self.job.owner.is_none() && mark.is_none() {
+        let record = self.job.record.as_ref();
+        if self.job.owner.is_none() && record.is_none() {
             return;
         }
         let owner = self.job.owner.map_or("nobody", |owner| &owner.name);
-        let why =
-            mark.and_then(|it| Some(format!(" after {}", words::reason(it.cause?, it.last_owner.as_ref()?))));
+        let why = record
+            .and_then(|it| Some(format!(" after {}", words::reason(it.cause?, it.last_owner.as_ref()?))));
         let text = format!("{owner} had {}{}", label(self.role), why.unwrap_or_default());
-        let at = mark.map_or_else(|| self.at.into(), |mark| words::time(mark.since_ms));
+        let at = record.map_or_else(|| self.at.into(), |record| words::time(record.since_ms));
         self.list.push(JobChange { at, ..self.entry(Kind::Found, text) });
     }
 
@@ -167,7 +167,7 @@ impl JobDiff<'_> {
             text.push_str(&format!(", because {why}"));
         }
         let cause = cause.map(|cause| cause.code().into());
-        let open = self.job.mark.as_ref().and_then(super::open_run);
+        let open = self.job.record.as_ref().and_then(super::open_run);
         let lost_run = open.filter(|run| old.token.is_some_and(|turn| turn.0 == run.token));
         let lost_run =
             lost_run.map(|run| Box::new(PastRun { outcome: Outcome::Interrupted.code().into(), ..run }));
@@ -195,7 +195,8 @@ impl JobDiff<'_> {
     fn record_schedule(&mut self, old: &JobStatus<'_>, is_restored: bool) {
         let Some(now) = self.job.progress() else { return };
         let (name, from, before) = (label(self.role), words::time(now.from_ms), old.progress());
-        let schedule = self.job.mark.as_ref().and_then(|mark| mark.schedule.clone()).unwrap_or_default();
+        let schedule =
+            self.job.record.as_ref().and_then(|record| record.schedule.clone()).unwrap_or_default();
         let follows = format!("{name} follows the schedule {schedule:?} after {from}");
         match before {
             // The state comes from the previous cluster, which has reported these runs already.
@@ -212,7 +213,7 @@ impl JobDiff<'_> {
             Some(before) => {
                 // Another schedule has come into force, as after an edit of the crontab (sc-5).
                 let has_new_text =
-                    old.mark.as_ref().is_some_and(|mark| mark.schedule.as_ref() != Some(&schedule));
+                    old.record.as_ref().is_some_and(|record| record.schedule.as_ref() != Some(&schedule));
                 // `from_ms` is the time after which runs start, and `version` changes with the runs.
                 // A resume between runs changes both fields. A skip during a run also moves
                 // `from_ms`, but keeps the version, and is no new start (sc-14).

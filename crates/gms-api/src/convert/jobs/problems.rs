@@ -1,14 +1,14 @@
 //! What is wrong with a job. The member says it, so that `gms status` and the dashboard agree.
 //!
 //! A job is a *role* that one of its *candidates* owns at a time. Each candidate reports its health in
-//! its `Candidacy`. The job's `mark` is the cluster's record of its last owner and its schedule.
+//! its `Candidacy`. The job's record in the view has its last owner and its schedule.
 //! A *slot* is one scheduled time.
 //!
 //! A job's *alarm* is the command that reports its failures: `on-failure` or `sendmail`. In a
 //! *lapse*, a host stops the program because its time-limited right to run it was not renewed.
 
 use gms_core::roles::{
-    Candidacy, Cause, JobState, JobStatus, Outcome, Progress, RoleMark, ScheduleConflict, Trouble, Unfit,
+    Candidacy, Cause, JobRecord, JobState, JobStatus, Outcome, Progress, ScheduleConflict, Trouble, Unfit,
     label,
 };
 use gms_core::view::View;
@@ -91,9 +91,11 @@ impl Problems {
                     .about([CRONTAB_PREFIX])
             }
             JobState::Orphaned => {
-                let last =
-                    job.mark.as_ref().and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
-                let has_line = job.mark.as_ref().is_some_and(RoleMark::is_from_crontab);
+                let last = job
+                    .record
+                    .as_ref()
+                    .and_then(|it| Some(words::reason(it.cause?, it.last_owner.as_ref()?)));
+                let has_line = job.record.as_ref().is_some_and(JobRecord::is_from_crontab);
                 let line = if has_line { " or correct its line" } else { "" };
                 ownerless(
                     &format!("{}no candidate is left", last.map(|last| last + ", and ").unwrap_or_default()),
@@ -238,7 +240,7 @@ impl Problems {
             Some((run, outcome)) => {
                 // The stored run of an early release has no end time.
                 let when = if run.ended_ms > 0 { words::ago(run.ended_ms, now_ms) } else { words::run(run) };
-                let place = match job.mark.as_ref().and_then(|mark| mark.ran_on.as_ref()) {
+                let place = match job.record.as_ref().and_then(|record| record.ran_on.as_ref()) {
                     // That is the host of the newest run, which may be a later one.
                     Some(host) if progress.running.is_none() => format!(" on {host}"),
                     _ => String::new(),
@@ -321,7 +323,7 @@ impl Problems {
 /// Since when an idle owner could have started the run that an operator has asked for.
 fn request_waits_since(job: &JobStatus<'_>, progress: &Progress) -> Option<u64> {
     let ended_ms = progress.last_result().map_or_default(|(run, _)| run.ended_ms);
-    let since_ms = progress.requested_ms?.max(ended_ms).max(job.mark.as_ref()?.since_ms);
+    let since_ms = progress.requested_ms?.max(ended_ms).max(job.record.as_ref()?.since_ms);
     (job.owner.is_some() && progress.running.is_none()).then_some(since_ms)
 }
 
@@ -335,7 +337,7 @@ pub(super) fn conflict(
     candidacy: &Candidacy,
 ) -> Option<ScheduleConflict> {
     let schedule = candidacy.schedule.as_deref();
-    let differs = schedule != job.mark.as_ref().and_then(|mark| mark.schedule.as_deref())
+    let differs = schedule != job.record.as_ref().and_then(|record| record.schedule.as_deref())
         || schedule.is_none() && job.candidacies.iter().any(|(_, other)| other.schedule.is_some());
     if differs { view.schedule_conflict(role, schedule) } else { None }
 }
@@ -355,7 +357,9 @@ fn other_zone(conflict: &ScheduleConflict) -> Option<(&str, &str)> {
 /// The mistake that has probably cost a scheduled job its last host.
 fn wrong_line(view: &View, job: &JobStatus<'_>) -> Option<String> {
     // A host that loses a line releases its job. Any other cause, such as a crash, explains itself.
-    job.mark.as_ref().filter(|mark| mark.schedule.is_some() && mark.cause == Some(Cause::Released))?;
+    job.record
+        .as_ref()
+        .filter(|record| record.schedule.is_some() && record.cause == Some(Cause::Released))?;
     let mut crontabs =
         view.roles().iter().filter_map(|role| Some((role, role.name.strip_prefix(CRONTAB_PREFIX)?)));
     // Each crontab has a role, whose candidates report its mistakes. Take the first line that is
@@ -414,7 +418,7 @@ mod tests {
         (job.state, job.owner) = (JobState::Failing, Some(&status.me));
         job.candidacies = vec![(&status.me, Candidacy::default()), (&standby, failing)];
         for (progress, kind) in [(Some(Progress::default()), "candidate_failing"), (None, "job_failing")] {
-            job.mark.get_or_insert_default().progress = progress;
+            job.record.get_or_insert_default().progress = progress;
             let naming = of(view, "backup", &job, 0).into_iter().filter(|it| it.what.contains("m2"));
             assert_eq!(naming.map(|it| it.kind).collect::<Vec<_>>(), [kind]);
         }

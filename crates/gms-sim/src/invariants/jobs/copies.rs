@@ -126,7 +126,7 @@ impl MajorityOfCopies {
         let is_new =
             self.newest.replace((view.token(), view.cluster())).is_none_or(|it| it.1 != view.cluster());
         self.has_schedules =
-            self.has_schedules && !is_new || view.role_marks().any(|it| it.1.schedule.is_some());
+            self.has_schedules && !is_new || view.job_records().any(|it| it.1.schedule.is_some());
         let has_unlisted = workers().flat_map(|it| it.tasks.values()).any(|it| it.report.is_none());
         let rules_apply = Exemption::Unlisted
             .when(has_unlisted || self.hosts.len() + self.gone.len() > HOSTS_MAX)
@@ -152,7 +152,8 @@ impl MajorityOfCopies {
         self.hosts.extend(live.iter().map(|host| (*host, now + t * COUNTS_FOR[0])));
         for (number, job) in &mut self.jobs {
             // The cluster knows nothing of a job that has never had an owner.
-            let has_state = view.job_state(&role_of(*number)).is_some_and(|mark| mark.progress.is_some());
+            let has_state =
+                view.job_record(&role_of(*number)).is_some_and(|job_record| job_record.progress.is_some());
             for (_, line) in job.lines.iter_mut().filter(|(host, _)| live.contains(host)) {
                 line.is_known = has_state || !line.is_there;
                 line.was_known |= has_state && line.is_there;
@@ -179,7 +180,7 @@ impl MajorityOfCopies {
             self.tally.check();
         }
         let status = view.job(&role);
-        let is_paused = view.role_mark(&role).and_then(|mark| mark.progress?.paused_ms).is_some();
+        let is_paused = view.role_mark(&role).and_then(|job_record| job_record.progress?.paused_ms).is_some();
         let is_unnamed = !matches!(status.state, JobState::Dropped | JobState::Running)
             && !status.candidacies.is_empty()
             && (job.must_be_held || is_paused && !job.was_paused);

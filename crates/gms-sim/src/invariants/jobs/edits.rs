@@ -121,6 +121,6 @@ pub(super) fn taken_by_another(view: &View, job: u8) -> Option<u64> {
         return None;
     }
     let others =
-        UNNAMED.filter(|other| *other != job).filter_map(|other| view.job_state(&role_of(other))?.progress);
+        UNNAMED.filter(|other| *other != job).filter_map(|other| view.job_record(&role_of(other))?.progress);
     others.filter_map(|it| it.running.or_else(|| Some(it.last_result()?.0))).map(|run| run.slot_ms).max()
 }

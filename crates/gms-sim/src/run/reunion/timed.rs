@@ -212,7 +212,7 @@ fn replace(world: &mut World, host: Host, role: &str, reunite: Reunite) {
 }
 
 fn progress(world: &World, job: u8) -> Progress {
-    world.look().acting_view().and_then(|view| view.job_state(&role_of(job))?.progress).unwrap_or_default()
+    world.look().acting_view().and_then(|view| view.job_record(&role_of(job))?.progress).unwrap_or_default()
 }
 
 fn records(world: &World, job: u8) -> impl Iterator<Item = (Timestamp, Record)> {

@@ -159,7 +159,7 @@ impl World {
             units.map(|host| host.crontab.values().map(|line| line.shared()).collect()).collect();
         let view = self.up().find_map(|process| process.view());
         let has_held_job = view
-            .is_some_and(|view| view.role_marks().any(|(job, _)| view.job(job).state == JobState::Dropped));
+            .is_some_and(|view| view.job_records().any(|(job, _)| view.job(job).state == JobState::Dropped));
         let jobs =
             self.daemon(number).tasks.values().filter(|it| !it.is_retired && it.role != CRONTAB).count();
         for (situation, applies) in [

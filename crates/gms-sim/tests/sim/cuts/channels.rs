@@ -26,8 +26,8 @@ fn large_tags() -> Command {
 }
 
 fn finished_runs(world: &World) -> u64 {
-    let mark = world.up().next().and_then(|process| process.view()?.role_mark("client-job"));
-    mark.and_then(|mark| mark.progress).map_or_default(|progress| progress.finished)
+    let record = world.up().next().and_then(|process| process.view()?.role_mark("client-job"));
+    record.and_then(|record| record.progress).map_or_default(|progress| progress.finished)
 }
 
 /// Runs for `span`, in which the lock's holder and fencing token (`turn`) must not change.

@@ -79,7 +79,6 @@ impl Queue {
         let (true, Some(role)) = (self.is_ranked, self.fresh.first()) else {
             return self.waiting(claims).collect();
         };
-        // The role's "mark" is the job's state in the view.
         let schedule = node.view().and_then(|view| view.role_mark(role)?.schedule);
         let mut line = self.ranked(claims, schedule.as_deref());
         line.retain(|(_, claim)| claim.is_waiting() && claim.is_eligible(schedule.as_deref()));

@@ -3,7 +3,7 @@ use crate::config::Config;
 use crate::io::Input;
 use crate::membership::past::Past;
 use crate::model::roles::options::RoleOptions;
-use crate::roles::{Cause, MEMBER_ROLES_MAX, Report, RoleMark, Unfit};
+use crate::roles::{Cause, JobRecord, MEMBER_ROLES_MAX, Report, Unfit};
 use crate::testing::*;
 
 const T: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ impl Server {
         self.updates[&id].as_ref().unwrap()
     }
 
-    fn mark(&self, role: &str) -> Option<RoleMark> {
+    fn job_record(&self, role: &str) -> Option<JobRecord> {
         self.node.view().unwrap().role_mark(role)
     }
 
@@ -263,7 +263,10 @@ fn a_client_preempts_after_unbroken_fitness() {
     });
     assert_eq!(asked, [false, false, true]);
     server.release(holder, &turn);
-    assert_eq!((server.turns(better).len(), server.mark("job").unwrap().cause), (1, Some(Cause::Preempted)));
+    assert_eq!(
+        (server.turns(better).len(), server.job_record("job").unwrap().cause),
+        (1, Some(Cause::Preempted))
+    );
 }
 
 #[test]
@@ -273,10 +276,10 @@ fn a_schedule_holds_until_its_candidates_go() {
     let mut server = Server::new();
     let [daily, hourly] = ["daily", "hourly"].map(|text| server.apply(RoleOptions::new().schedule(text)));
     let bare = server.apply(RoleOptions::new());
-    let starts_ms = server.mark("job").unwrap().since_ms + 6_250;
+    let starts_ms = server.job_record("job").unwrap().since_ms + 6_250;
     server.report(daily, Some(Unfit::Pausing));
     server.release(daily, &server.turns(daily));
-    assert_eq!(server.mark("job").unwrap().cause, Some(Cause::Failed));
+    assert_eq!(server.job_record("job").unwrap().cause, Some(Cause::Failed));
     for (id, own) in [(hourly, "hourly"), (bare, "no schedule")] {
         let said = server.state(id).obstacle.as_ref().unwrap().to_string();
         assert!(said.contains("daily") && said.contains(own) && server.turns(id).is_empty(), "{said}");
@@ -325,10 +328,13 @@ fn lost_clients_jobs_stay_within_bounds() {
     server.clients.close_dead(&mut server.node, dead);
     server.clients.close(&mut server.node, closed);
     server.run(MOMENT);
-    assert_eq!((server.mark("dead").unwrap().cause, server.mark("closed")), (Some(Cause::ClientLost), None));
+    assert_eq!(
+        (server.job_record("dead").unwrap().cause, server.job_record("closed")),
+        (Some(Cause::ClientLost), None)
+    );
     assert!((0..300).all(|n| server.open(ClaimRequest::role(format!("r{n}"))).is_ok()));
     server.run(T);
-    assert_eq!((server.node.view().unwrap().role_marks().count(), server.mark("dead")), (256, None));
+    assert_eq!((server.node.view().unwrap().job_records().count(), server.job_record("dead")), (256, None));
 }
 
 #[test]
@@ -379,7 +385,7 @@ fn an_own_role_is_judged_by_its_newest_report() {
     assert!(server.node.view().unwrap().candidacies("job")[0].1.report.failing);
     server.clients.pass_report(server.now, &mut server.node, id, Report::default()).unwrap();
     server.release(id, &turn);
-    assert_eq!(server.mark("job").unwrap().cause, Some(Cause::Released));
+    assert_eq!(server.job_record("job").unwrap().cause, Some(Cause::Released));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::facts::Facts;
 use crate::io::outbox::Outbox;
 use crate::member::Member;
 use crate::message::NoteBody;
-use crate::model::roles::job::{Class, RoleMark};
+use crate::model::roles::job::{Class, JobRecord};
 use crate::model::token::Token;
 use crate::seeds::{SeedList, SeedName};
 use crate::snapshot::{Snapshot, Summary};
@@ -30,7 +30,7 @@ const OFFERS_FOR: u32 = 12;
 /// The jobs that a joiner offers, or that the coordinator has been offered.
 #[derive(Debug, Default)]
 pub(crate) struct Offer {
-    jobs: BTreeMap<String, RoleMark>,
+    jobs: BTreeMap<String, JobRecord>,
     copied: Schedules,
     until: Timestamp,
     send_at: Timestamp,
@@ -67,12 +67,12 @@ impl Offer {
         // A pause from after this cluster's start shows that the two ran side by side.
         let pauses_from_ms = if has_gone_on { view.cluster().birth()? / 1000 } else { 0 };
         let jobs = schedules.rows.iter().filter_map(|row| {
-            let (role, mut mark) = JobChange::read_schedule(row)?;
-            let progress = mark.progress.as_mut().filter(|it| it.revision > known)?;
+            let (role, mut record) = JobChange::read_schedule(row)?;
+            let progress = record.progress.as_mut().filter(|it| it.revision > known)?;
             if may_lack_runs {
                 progress.restart_after_gap(facts.clock.unix_us(facts.now) / 1000);
             }
-            (!only_pauses || progress.paused_ms >= Some(pauses_from_ms)).then(|| (role.to_owned(), mark))
+            (!only_pauses || progress.paused_ms >= Some(pauses_from_ms)).then(|| (role.to_owned(), record))
         });
         let until = facts.now + facts.timing().member_timeout * OFFERS_FOR;
         Some(Self { jobs: jobs.collect(), until, ..Self::default() })
@@ -95,9 +95,9 @@ impl Offer {
 
     /// Adds a job that a joiner has sent.
     pub(crate) fn handle_row(&mut self, facts: &Facts, row: &str) {
-        let Some((role, mark)) = JobChange::read_schedule(row) else { return };
+        let Some((role, record)) = JobChange::read_schedule(row) else { return };
         if self.jobs.len() < SCHEDULES_MAX {
-            self.jobs.insert(role.into(), mark);
+            self.jobs.insert(role.into(), record);
         }
         self.until = self.until.max(facts.now + facts.timing().member_timeout * FRESH_FOR);
     }
@@ -108,6 +108,6 @@ impl Offer {
             *self = Self::default();
             return Vec::new();
         }
-        self.copied.missing(view, self.jobs.iter().map(|(role, mark)| (role.as_str(), mark)))
+        self.copied.missing(view, self.jobs.iter().map(|(role, record)| (role.as_str(), record)))
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::model::roles::crontab::Hold;
-use crate::model::roles::job::{Class, Progress, RoleMark};
+use crate::model::roles::job::{Class, JobRecord, Progress};
 use crate::model::token::Token;
 use crate::view::View;
 use crate::view::roles::decoded::JobChange;
@@ -29,8 +29,8 @@ pub(super) struct Schedules {
 }
 
 /// Returns the scheduled jobs that a member of `view` wants. Others may come from a stale directory.
-pub(super) fn wanted_in(view: &View) -> impl Iterator<Item = (&str, &RoleMark)> {
-    view.scheduled_roles().into_iter().filter_map(|role| Some((role, view.job_state(role)?)))
+pub(super) fn wanted_in(view: &View) -> impl Iterator<Item = (&str, &JobRecord)> {
+    view.scheduled_roles().into_iter().filter_map(|role| Some((role, view.job_record(role)?)))
 }
 
 impl Schedules {
@@ -39,7 +39,7 @@ impl Schedules {
     pub(super) fn missing<'a>(
         &mut self,
         own: &View,
-        jobs: impl Iterator<Item = (&'a str, &'a RoleMark)>,
+        jobs: impl Iterator<Item = (&'a str, &'a JobRecord)>,
     ) -> Vec<JobChange> {
         planted!(ReunionDropsPauses => return Vec::new());
         // A cluster without schedules restores them from its joiners' snapshots.
@@ -48,14 +48,14 @@ impl Schedules {
         }
         let token = Token(own.token().0 + 1);
         let (mut changes, mut room) = (Vec::new(), own.room_for_schedules());
-        for (role, mark) in jobs {
-            let Some(theirs) = &mark.progress else { continue };
-            let next = match own.job_state(role) {
-                Some(known @ RoleMark { progress: Some(ours), .. }) => {
+        for (role, record) in jobs {
+            let Some(theirs) = &record.progress else { continue };
+            let next = match own.job_record(role) {
+                Some(known @ JobRecord { progress: Some(ours), .. }) => {
                     self.seen.insert((role.into(), Item::Schedule));
                     let mut next = *ours;
                     // An owner may be about to run the very time that the other cluster has finished.
-                    if own.owner_record(role).is_none() && known.schedule == mark.schedule {
+                    if own.owner_record(role).is_none() && known.schedule == record.schedule {
                         next.take_result(theirs);
                         planted!(LaterBeginningWins => if theirs.reach() > ours.reach() {
                             next = *theirs;
@@ -72,18 +72,18 @@ impl Schedules {
                     next.take_notices(&Progress { running, ..*theirs }, |slot_ms, attempt| {
                         self.is_new(role, Item::Notice { slot_ms, attempt })
                     });
-                    next.paused_ms = self.pause(role, ours, mark);
+                    next.paused_ms = self.pause(role, ours, record);
                     let progress = Some(Progress { revision: token, ..next });
-                    (next != *ours).then(|| RoleMark { progress, ..known.clone() })
+                    (next != *ours).then(|| JobRecord { progress, ..known.clone() })
                 }
                 None if room > 0 && self.is_new(role, Item::Schedule) => {
                     room -= 1;
-                    Some(RoleMark { progress: Some(theirs.renewed(token)), ..mark.clone() })
+                    Some(JobRecord { progress: Some(theirs.renewed(token)), ..record.clone() })
                 }
                 _ => None,
             };
             changes.extend(
-                next.map(|mark| JobChange { role: role.into(), state: Some((Class::Schedule, mark)) }),
+                next.map(|record| JobChange { role: role.into(), state: Some((Class::Schedule, record)) }),
             );
         }
         changes.retain(JobChange::fits);
@@ -103,7 +103,7 @@ impl Schedules {
     }
 
     /// Returns since when the job should be paused.
-    fn pause(&mut self, role: &str, ours: &Progress, theirs: &RoleMark) -> Option<u64> {
+    fn pause(&mut self, role: &str, ours: &Progress, theirs: &JobRecord) -> Option<u64> {
         // A crontab pauses a line that too few of its hosts have. That is no operator's order.
         let is_held = theirs.listing.is_some_and(|it| it.hold == Hold::Held);
         let (Some(at_ms), false) = (theirs.progress?.paused_ms, is_held) else { return ours.paused_ms };

@@ -9,7 +9,7 @@ use crate::membership::replicas::changeover;
 use crate::message::codec::decode_message;
 use crate::model::roles::candidacy::{Candidacy, Report, Unfit};
 use crate::model::roles::job::{
-    Action, Cause, Class, Entry, Gap, JobUpdate, Notice, Order, Outcome, Progress, Retry, RoleMark, Run,
+    Action, Cause, Class, Entry, Gap, JobRecord, JobUpdate, Notice, Order, Outcome, Progress, Retry, Run,
     Terms,
 };
 use crate::model::roles::request::{Kind, RequestDetails};
@@ -116,19 +116,19 @@ fn rows() -> Vec<Example> {
         passed_ms: None,
         notices_made: 18,
     };
-    let mark = RoleMark {
+    let job_record = JobRecord {
         since_ms: 19,
         last_owner: Some("owner".into()),
         cause: Some(Cause::Unreachable),
         schedule: Some("@daily".into()),
         progress: Some(progress),
         ran_on: Some("host".into()),
-        ..RoleMark::default()
+        ..JobRecord::default()
     };
     let rows = [
-        ("schedule-3", v2::job_row("job", Class::Schedule, &mark)),
-        ("job", v2::job_row("job", Class::Job, &RoleMark::default())),
-        ("orphan", v2::job_row("job", Class::Orphan, &RoleMark::default())),
+        ("schedule-3", v2::job_row("job", Class::Schedule, &job_record)),
+        ("job", v2::job_row("job", Class::Job, &JobRecord::default())),
+        ("orphan", v2::job_row("job", Class::Orphan, &JobRecord::default())),
         ("terms", v2::terms_row(Terms { is_durable: true, since: Token(300) })),
     ];
     rows.map(|(name, row)| (format!("row-{name}"), row.into_bytes())).into()
@@ -212,9 +212,9 @@ fn snapshots() -> Vec<Example> {
 fn appended() -> Vec<Example> {
     let mut progress = Progress { passed_ms: Some(1), notices_made: 2, ..Progress::default() };
     progress.notices[0] = Some(Notice { until_ms: Some(3), ..Notice::new(4, 5, 0, Outcome::Missed, 6) });
-    let mark = RoleMark { progress: Some(progress), ..RoleMark::default() };
-    let row = v2::job_row("job", Class::Schedule, &mark);
-    assert_eq!(v2::read_job_row(&row).2, Some(mark));
+    let job_record = JobRecord { progress: Some(progress), ..JobRecord::default() };
+    let row = v2::job_row("job", Class::Schedule, &job_record);
+    assert_eq!(v2::read_job_row(&row).2, Some(job_record));
     let snapshot = Snapshot {
         last_lease: None,
         token: Token(7),

@@ -11,7 +11,7 @@
 use crate::model::roles::crontab::Hold;
 use crate::model::token::Token;
 
-use super::{Order, Progress, RoleMark};
+use super::{JobRecord, Order, Progress};
 
 /// The tokens of the views in which orders last reached one job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -33,7 +33,7 @@ impl OrderStamps {
     }
 }
 
-impl RoleMark {
+impl JobRecord {
     /// Whether an order that was given in the view `given_in`, and has reached a view since, may have been
     /// dropped, and the job is not as it asks.
     //= docs/protocol.md#sc-18

@@ -1,7 +1,7 @@
 use fastrand::Rng;
 
 use super::*;
-use crate::model::roles::job::{Class, RoleMark};
+use crate::model::roles::job::{Class, JobRecord};
 use crate::roles::testing::tenants;
 use crate::testing::*;
 use crate::view::ChangeError;
@@ -58,7 +58,7 @@ fn some_change(view: &View, rng: &mut Rng) -> Change {
         });
     }
     let names: BTreeSet<_> = (0..rng.u8(..3)).map(|_| format!("job{}", rng.u8(..))).collect();
-    let state = |rng: &mut Rng| (rng.u8(..4) > 0).then(|| (Class::Job, RoleMark::default()));
+    let state = |rng: &mut Rng| (rng.u8(..4) > 0).then(|| (Class::Job, JobRecord::default()));
     let jobs: Vec<_> = names.into_iter().map(|role| JobChange { role, state: state(rng) }).collect();
     change.roles.extend(view.job_rows(&jobs));
     change
@@ -102,7 +102,7 @@ fn pages_answer_like_one_table() {
         handovers.sort_by_key(|role| &role.name);
         assert!(handovers.into_iter().eq(roles().filter(|role| role.to.is_some() || drains(role))));
 
-        assert_eq!(view.remembered_jobs().count(), view.mark_rows().len());
+        assert_eq!(view.remembered_jobs().count(), view.job_record_rows().len());
         assert!(view.remembered_jobs().all(|job| view.remembered_job(&job.role) == Some(job)));
         assert_eq!(view.remembered_job("job"), None);
     }
@@ -111,7 +111,7 @@ fn pages_answer_like_one_table() {
 #[test]
 fn two_views_differ_only_in_their_own_pages() {
     for (old, new) in history() {
-        assert_eq!(old.has_same_job_rows(&new), old.mark_rows() == new.mark_rows());
+        assert_eq!(old.has_same_job_rows(&new), old.job_record_rows() == new.job_record_rows());
         for (one, other) in [(&old, &new), (&new, &old)] {
             let roles = one.each_role().filter(|role| other.role(&role.name) != Some(role));
             assert!(one.roles_unlike(other).eq(roles));

@@ -32,15 +32,15 @@ fn with_bytes(bytes: &[u8]) -> impl FnOnce(&mut Member) {
 
 #[test]
 //= docs/protocol.md#wr-10
-fn role_marks_are_hidden_rows() {
+fn job_records_are_hidden_rows() {
     let mut test = Fixture::new(4, &RoleRequest::new("job"));
-    let mark = format!("\0job\0{}", "x".repeat(200));
-    test.install(Change { roles: vec![RoleChange::owner(&mark, Owner::Blocked)], ..test.empty() });
+    let job_record = format!("\0job\0{}", "x".repeat(200));
+    test.install(Change { roles: vec![RoleChange::owner(&job_record, Owner::Blocked)], ..test.empty() });
     test.hear(60_000, None);
     test.decide(test.empty());
     let view = sent(&test.facts.view);
     assert_eq!(view.roles().iter().map(|role| &role.name).collect::<Vec<_>>(), ["job"]);
-    assert_eq!(view.mark_rows()[0].name, mark);
+    assert_eq!(view.job_record_rows()[0].name, job_record);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
         );
     }
     let remember = |view: &View, role: &str, since_ms| {
-        let state = Some((Class::Job, RoleMark { since_ms, ..RoleMark::default() }));
+        let state = Some((Class::Job, JobRecord { since_ms, ..JobRecord::default() }));
         view.job_rows(&[JobChange { role: role.into(), state }])
     };
     // Enough for two pages.
@@ -134,7 +134,7 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
     let decoded = decoded.map(|it| Requests { details: it.details().clone(), updates: it.updates().clone() });
     assert_eq!(decoded, [requests, Requests::default()]);
     assert_eq!(
-        after.role_marks().map(|(role, it)| (role, it.since_ms)).collect::<Vec<_>>(),
+        after.job_records().map(|(role, it)| (role, it.since_ms)).collect::<Vec<_>>(),
         [("a", 2)].into_iter().chain(others.iter().map(|role| (role.as_str(), 1))).collect::<Vec<_>>()
     );
     assert!(std::ptr::eq(before.requests().of(&id(1)).details(), after.requests().of(&id(1)).details()));
@@ -154,7 +154,7 @@ fn version_three_has_no_further_variants() {
         [12, 2, 4, 7]
     );
     // The twelfth cause travels as a field.
-    let row = job_row("job", Class::Job, &RoleMark { cause: Some(Cause::Spread), ..RoleMark::default() });
+    let row = job_row("job", Class::Job, &JobRecord { cause: Some(Cause::Spread), ..JobRecord::default() });
     assert_eq!(read_job_row(&row).2.unwrap().cause, Some(Cause::Spread));
 }
 
@@ -162,14 +162,14 @@ fn version_three_has_no_further_variants() {
 #[test]
 fn the_state_of_a_job_keeps_its_bytes() {
     let row = "\0job\0s\x07\x01\x01m\x01\x07\x01\x01s\x01\x02\x03\x01\x04\x01\x05\x01\x02\0\0\x06\x07\x08";
-    let (role, class, mark) = read_job_row(row);
-    let mark = mark.unwrap();
-    assert_eq!((role, class, mark.cause), ("job", Class::Schedule, Some(Cause::Crashed)));
+    let (role, class, job_record) = read_job_row(row);
+    let job_record = job_record.unwrap();
+    assert_eq!((role, class, job_record.cause), ("job", Class::Schedule, Some(Cause::Crashed)));
     assert_eq!(
-        mark.progress.map(|it| (it.running.map(|run| run.slot_ms), it.interrupted)),
+        job_record.progress.map(|it| (it.running.map(|run| run.slot_ms), it.interrupted)),
         Some((Some(5), 8))
     );
-    assert!(job_row(role, class, &mark).starts_with(row));
+    assert!(job_row(role, class, &job_record).starts_with(row));
 }
 
 #[test]
@@ -181,19 +181,19 @@ fn fields_keep_their_bytes_and_unknown_ones_pass() {
                   \x07\x02\x0c\x01\x08\x01\x0d\x09\x07\x01\x01\x01\x04\0\x03\x01\x0a\x05\x01\x02\x03\x04\x05\x0b\x06\x03\0\0\0\0\0\
                   \x0c\x02\x01h\x63\x03new";
     let row = format!("{plain}{fields}");
-    let (role, class, mark) = read_job_row(&row);
-    let (mark, progress) = (mark.clone().unwrap(), mark.unwrap().progress.unwrap());
+    let (role, class, job_record) = read_job_row(&row);
+    let (job_record, progress) = (job_record.clone().unwrap(), job_record.unwrap().progress.unwrap());
     assert_eq!(
-        (progress.revision, progress.paused_ms, mark.ran_on.as_deref()),
+        (progress.revision, progress.paused_ms, job_record.ran_on.as_deref()),
         (Token(9), Some(10), Some("h"))
     );
     assert_eq!((progress.last.unwrap().1, progress.running.unwrap().stops), (Outcome::Missed, 3));
-    assert_eq!(job_row(role, class, &mark), row);
+    assert_eq!(job_row(role, class, &job_record), row);
 
     let mut test = Fixture::new(4, &RoleRequest::new("job"));
     let rows = [terms_row(Terms::default()), row].map(|row| RoleChange::owner(row, Owner::Blocked));
     test.install(Change { roles: rows.into(), ..test.empty() });
-    assert_eq!(sent(&test.facts.view).role_marks().collect::<Vec<_>>(), [("job", mark)]);
+    assert_eq!(sent(&test.facts.view).job_records().collect::<Vec<_>>(), [("job", job_record)]);
     assert_eq!(sent(&test.facts.view), *test.facts.view);
 }
 
@@ -206,7 +206,7 @@ fn the_views_of_orders_are_fields() {
     assert_eq!(bytes, b"job\0\0\0\0\0\x0b\x01\x05\x0c\x01\x06");
     assert_eq!(read_update(&bytes), Some(("job".into(), update)));
     let row = "\0job\0j\0\0\0\0\0\x16\x02\x05\x04";
-    let (role, class, Some(mark)) = read_job_row(row) else { panic!("it is a mark") };
-    assert_eq!((mark.orders.newest, mark.orders.dropped), (Token(5), Token(4)));
-    assert_eq!(job_row(role, class, &mark), row);
+    let (role, class, Some(job_record)) = read_job_row(row) else { panic!("it is a mark") };
+    assert_eq!((job_record.orders.newest, job_record.orders.dropped), (Token(5), Token(4)));
+    assert_eq!(job_row(role, class, &job_record), row);
 }

@@ -13,7 +13,7 @@ use crate::model::roles::job::{self, Action, Cause, Outcome};
 use crate::model::token::Token;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Mark {
+pub(super) struct JobRecord {
     pub(super) since_ms: u64,
     pub(super) last_owner: Option<String>,
     pub(super) cause: Option<Cause>,
@@ -69,11 +69,11 @@ pub(super) struct Report {
     pub(super) stopped: bool,
 }
 
-impl Mark {
-    pub(super) fn into_model(self) -> job::RoleMark {
+impl JobRecord {
+    pub(super) fn into_model(self) -> job::JobRecord {
         let Self { since_ms, last_owner, cause, schedule, progress } = self;
         let progress = progress.map(Progress::into_model);
-        job::RoleMark { since_ms, last_owner, cause, schedule, progress, ..Default::default() }
+        job::JobRecord { since_ms, last_owner, cause, schedule, progress, ..Default::default() }
     }
 }
 
