@@ -3,7 +3,7 @@
 //! The log, `gms status` and `gms doctor` all answer that question, and must agree. So each takes a
 //! [`JoinCause`] from [`JoinCause::of`], and prints its [`Advice`]. Nothing here affects the protocol.
 //!
-//! A process outside its cluster has little [`Evidence`]: its own settings, what each address in `--join`
+//! A process outside its cluster has little [`JoinEvidence`]: its own settings, what each address in `--join`
 //! last answered, the cluster's last refusal, and a few clues from its messages. Several causes may fit that, so
 //! `of` tries them from the most certain to the least.
 //!
@@ -51,10 +51,10 @@ pub use addresses::{AdvertiseHint, LEAVE_LOOPBACK, WrongPort, on_loopback, open_
 pub use explain::advice;
 pub use founding::first_start_step;
 pub use lines::{is_outdated, misfit, waiting};
-pub use lists::{CHANGE_VOTERS, Lists};
+pub use lists::{CHANGE_VOTERS, SeedLists};
 pub use mismatch::Mismatch;
 #[cfg(feature = "runtime")]
-pub use outsider::{Outsider, Reply};
+pub use outsider::{JoinReply, Outsider};
 pub use peer_report::PeerReport;
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
@@ -109,7 +109,7 @@ pub struct Clues {
 
 /// All that a process outside its cluster knows.
 #[derive(Clone, Copy, Debug)]
-pub struct Evidence<'a> {
+pub struct JoinEvidence<'a> {
     /// Its settings.
     pub own: &'a OwnSettings,
     /// What the addresses of `--join` last answered.
@@ -119,12 +119,12 @@ pub struct Evidence<'a> {
     /// What its messages show.
     pub clues: &'a Clues,
     /// How far it has come, if it is a replica that waits.
-    pub stage: Option<Stage>,
+    pub stage: Option<ReplicaStage>,
 }
 
 /// What a replica waits for, as far as a [`JoinCause`] depends on it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Stage {
+pub enum ReplicaStage {
     /// It wants to join the working cluster at this address.
     Joining(SocketAddr),
     /// Most voters answer, so their cluster should go on.
@@ -192,7 +192,7 @@ pub enum Absence {
 
 impl JoinCause {
     /// Returns the cause that best explains the evidence.
-    pub fn of(evidence: &Evidence<'_>) -> Self {
+    pub fn of(evidence: &JoinEvidence<'_>) -> Self {
         if let Some(cause) = Self::of_own_network(evidence).or_else(|| Self::of_settings(evidence)) {
             cause
         } else if evidence.search.is_for_replicas() || evidence.own.is_replica {
@@ -203,7 +203,7 @@ impl JoinCause {
     }
 
     /// These come first, because they also make the others seem absent, and make the cluster refuse.
-    fn of_own_network(Evidence { own, search, clues, .. }: &Evidence<'_>) -> Option<Self> {
+    fn of_own_network(JoinEvidence { own, search, clues, .. }: &JoinEvidence<'_>) -> Option<Self> {
         let seeds = search.answers();
         let address = own.address?;
         if addresses::is_stuck_on_loopback(address, seeds) {
@@ -220,7 +220,7 @@ impl JoinCause {
     }
 
     /// A refusal or another process's settings explain more than any count of the voters.
-    fn of_settings(Evidence { own, search, refusal, clues, .. }: &Evidence<'_>) -> Option<Self> {
+    fn of_settings(JoinEvidence { own, search, refusal, clues, .. }: &JoinEvidence<'_>) -> Option<Self> {
         let seeds = search.answers();
         // A cluster without a majority refuses everybody, which says nothing about this process.
         if let Some(refusal) = refusal.filter(|it| **it != JoinRefusal::Isolated) {
@@ -245,12 +245,12 @@ impl JoinCause {
         (own_names.len() > 1).then_some(Self::ListedTwice(own_names))
     }
 
-    fn of_replica(Evidence { own, search, stage, .. }: &Evidence<'_>) -> Self {
+    fn of_replica(JoinEvidence { own, search, stage, .. }: &JoinEvidence<'_>) -> Self {
         let seeds = search.answers();
         let cause = match stage {
-            Some(Stage::Joining(at)) => Some(Self::NotAdmitted(coordinator(seeds).unwrap_or(*at))),
-            Some(Stage::VotersAnswer) => own.address.map(|it| Self::NoStart(it.port())),
-            Some(Stage::Other) => None,
+            Some(ReplicaStage::Joining(at)) => Some(Self::NotAdmitted(coordinator(seeds).unwrap_or(*at))),
+            Some(ReplicaStage::VotersAnswer) => own.address.map(|it| Self::NoStart(it.port())),
+            Some(ReplicaStage::Other) => None,
             // An event or a failed join has only the answers.
             None => match search {
                 Search::Replicas { hosts, gist: SeedAnswer::Unresolved, .. } => {
@@ -265,7 +265,7 @@ impl JoinCause {
         })
     }
 
-    fn of_voters(Evidence { search, refusal, clues, .. }: &Evidence<'_>) -> Self {
+    fn of_voters(JoinEvidence { search, refusal, clues, .. }: &JoinEvidence<'_>) -> Self {
         let seeds = search.answers();
         if let Some(at) = coordinator(seeds) {
             return Self::NotAdmitted(at);

@@ -26,7 +26,7 @@ mod view_change;
 mod warning;
 
 pub use search::Search;
-pub use status::{Delays, Lease, MemberRow, MemberStatus, SeedRow, State, Status};
+pub use status::{Delays, LeaseStatus, MemberRow, MemberStatus, SeedRow, State, Status};
 pub use view_change::{ExpelledMember, Removed, ViewChange};
 pub use warning::{SharedSeedName, Warning};
 

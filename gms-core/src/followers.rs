@@ -33,7 +33,7 @@ use crate::view::View;
 
 pub use list::MemberList;
 pub use news::{ServiceNews, check_result, drain_change, new_check_result, new_drain, service_news};
-pub use serving::{Choice, PARTIAL, RECENT, Service, keeps_gray, service_key, services_of};
+pub use serving::{PARTIAL, PoolChoice, RECENT, Service, keeps_gray, service_key, services_of};
 
 /// What the early warning knows of the view's members.
 #[derive(Debug)]

@@ -26,7 +26,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::config::{Config, ConfigError, Timing};
-use crate::event::{Event, ExclusionCause, Lease, QuorumReport, SeedRow, State, Status, StopReason};
+use crate::event::{Event, ExclusionCause, LeaseStatus, QuorumReport, SeedRow, State, Status, StopReason};
 use crate::followers::roster::Roster;
 use crate::health::early_warning::EarlyWarning;
 use crate::io::outbox::Outbox;
@@ -47,7 +47,7 @@ use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
 
-use in_view::{End, InView};
+use in_view::{InView, MembershipEnd};
 
 /// The protocol state machine of one member, from joining to stopping.
 ///
@@ -252,7 +252,7 @@ impl Node {
 
     /// The right to act for the cluster, as of the last call. Compare its end with the clock before
     /// acting.
-    pub fn lease(&self) -> Option<Lease> {
+    pub fn lease(&self) -> Option<LeaseStatus> {
         match &self.phase {
             Phase::InView(member) => member.lease(),
             Phase::Joining(_) | Phase::Stopped(..) => None,
@@ -498,8 +498,8 @@ impl Node {
                 let Some(end) = member.take_end() else { return false };
                 let had_joined = member.has_joined();
                 match end {
-                    End::Stop(reason) => self.stop(reason, State::Leaving),
-                    End::Excluded(view, cause) => {
+                    MembershipEnd::Stop(reason) => self.stop(reason, State::Leaving),
+                    MembershipEnd::Excluded(view, cause) => {
                         let reason =
                             if cause.is_own_choice() { StopReason::Abandoned } else { StopReason::Excluded };
                         self.removed_from = Some((Arc::clone(&member.facts.view), member.facts.isolated));

@@ -7,12 +7,12 @@
 //! With the runtime, a program needs none of this: see [`Builder::join`](crate::Builder::join).
 
 pub use crate::membership::replicas::advice::{DEAD_END, bootstrap_advice};
-pub use crate::membership::replicas::discovery::Listing;
+pub use crate::membership::replicas::discovery::DnsListing;
 pub use crate::membership::replicas::lookups::{LOOKUP_TIMEOUT, LookupWork};
 pub use crate::membership::replicas::order::OrderRequest;
 pub use crate::membership::replicas::report::{
-    BootstrapProgress, Census, Doubts, LoopbackName, Meeting, Outsiders, ReplicaReport, Wait,
+    BootstrapProgress, Census, ClusterDoubts, LoopbackName, Meeting, Outsiders, ReplicaReport, Wait,
 };
-pub use crate::membership::replicas::reunion::obstacle::Obstacle;
+pub use crate::membership::replicas::reunion::obstacle::ReunionObstacle;
 pub use crate::membership::replicas::voters::choice::Electorate;
 pub use crate::membership::replicas::{ReplicaSetup, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};

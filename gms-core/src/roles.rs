@@ -33,11 +33,11 @@ mod turns;
 
 pub use crate::facts::seat_clocks::owners_time;
 pub use crate::model::roles::candidacy::Trouble;
-pub use crate::model::roles::candidacy::{Candidacy, Findings, Report, Unfit};
+pub use crate::model::roles::candidacy::{Candidacy, JobFindings, Report, Unfit};
 pub use crate::model::roles::claim::{ClaimId, ClaimRequest, ClaimState, ClientTurn};
 pub use crate::model::roles::crontab::{CRONTAB_PREFIX, CrontabEdit, CrontabReport};
 pub use crate::model::roles::job::{
-    Action, Cause, Entry, Gap, JobRecord, Notice, Order, Outcome, Progress, Retry, Run,
+    Cause, Entry, EntryAction, Gap, JobRecord, Notice, Order, Outcome, Progress, Retry, Run,
 };
 pub use crate::model::roles::label::label;
 pub use crate::model::roles::options::{ADDRESS_BYTES_MAX, OptionError, SCHEDULE_BYTES_MAX};
@@ -46,7 +46,7 @@ pub use crate::model::roles::request::{
     MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, ROLES_MAX, RoleRequest, ShardsRequest,
 };
 pub use crate::model::roles::secret::{StoppedTurn, TurnSecret};
-pub use crate::view::roles::table::{Move, Owner, Role, RoleChange};
+pub use crate::view::roles::table::{Move, Owner, RoleChange, RoleRow};
 pub use crate::wire::roles::words::{Mistake, RUNS_AS};
 pub use crontabs::copy::CrontabCopy;
 pub use failover::{Failover, Majority, Outage};

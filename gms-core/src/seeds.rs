@@ -25,7 +25,7 @@ pub use answers::{BootstrapError, Bootstrapped, RecoveryRefusal, SeedChangeRefus
 pub use founders::Founders;
 pub use join::{AnyOf, Join, parse_join};
 pub use malformed::SeedFlaw;
-pub use personal::{Mode, Origin};
+pub use personal::{ListOrigin, Mode};
 
 /// The port of a seed whose name has no port.
 pub const DEFAULT_PORT: u16 = 7790;

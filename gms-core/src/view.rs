@@ -34,7 +34,7 @@ use crate::wire::{WireVersion, WireVersions};
 
 use members::MemberPages;
 use roles::rows::Rows;
-use roles::table::Role;
+use roles::table::RoleRow;
 
 pub use change::{Change, ChangeError, Crashed, Expelled};
 pub(crate) use index::Index;
@@ -435,7 +435,7 @@ struct Unindexed {
     timing: Timing,
     epoch: u64,
     seeds: SeedList,
-    roles: Vec<Role>,
+    roles: Vec<RoleRow>,
     retired_seed: Option<SeedName>,
     coordinator: MemberId,
     members: Vec<UnsharedMember>,

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use gms_core::followers::{Choice, service_key};
+use gms_core::followers::{PoolChoice, service_key};
 use gms_core::member::tags;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -143,7 +143,7 @@ fn hash_of(members: &[Member], warning: Option<&str>) -> String {
 }
 
 /// Turns a list into the serving list of the `pool` with these tags.
-pub fn narrow(list: &mut MemberList, pool: &[(String, String)], choice: Choice) {
+pub fn narrow(list: &mut MemberList, pool: &[(String, String)], choice: PoolChoice) {
     let ids: BTreeSet<_> = choice.members.iter().map(|it| it.id.to_string()).collect();
     let chosen = list.members.iter().filter(|it| ids.contains(&it.id));
     list.members = chosen.filter_map(|it| entry_in(it, pool)).collect();

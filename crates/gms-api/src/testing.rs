@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use gms_core::config::Timing;
 use gms_core::diagnosis::PeerReport;
-use gms_core::event::{Lease, MemberRow, MemberStatus, QuorumReport, SeedAnswer, SeedRow, State, Status};
+use gms_core::event::{
+    LeaseStatus, MemberRow, MemberStatus, QuorumReport, SeedAnswer, SeedRow, State, Status,
+};
 use gms_core::member::{ClusterId, Endpoint, Member, MemberId};
 use gms_core::replicas::ReplicaReport;
 use gms_core::seeds::{SeedList, SeedName};
@@ -153,7 +155,7 @@ pub fn alone() -> Status {
         }],
         outdated: Vec::new(),
         startup_grace_left: Duration::ZERO,
-        lease: Some(Lease { number: 1, token: Token(1001), until: Timestamp::FAR_FUTURE }),
+        lease: Some(LeaseStatus { number: 1, token: Token(1001), until: Timestamp::FAR_FUTURE }),
         connected_for: Timestamp::FAR_FUTURE.since(Timestamp::from_millis(1)),
         timing: Timing::default(),
         members: vec![row],

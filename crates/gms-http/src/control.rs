@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use gms_core::diagnosis::PeerReport;
 use gms_core::event::{Delays, State, Status, StopReason, Warning};
 use gms_core::evidence::Verdict;
-use gms_core::followers::{Choice, MemberList};
+use gms_core::followers::{MemberList, PoolChoice};
 use gms_core::member::MemberId;
 use gms_core::metrics::Metrics;
 use gms_core::replicas::{BootstrapProgress, OrderRequest, ReplicaReport};
@@ -70,8 +70,8 @@ pub(crate) trait Control: Send + Sync + 'static {
         None
     }
     /// The members of a view that should get requests, given a pool's tags and the follower's last list.
-    fn choose_serving(&self, _: Arc<View>, _: &[(String, String)], _: &[u32]) -> Choice {
-        Choice::default()
+    fn choose_serving(&self, _: Arc<View>, _: &[(String, String)], _: &[u32]) -> PoolChoice {
+        PoolChoice::default()
     }
     /// Its worst delays of the last day.
     fn delays(&self) -> Option<Delays> {
@@ -181,7 +181,7 @@ impl Control for Gms {
         Some(Self::watch_members(self).keep_last().with_leavers())
     }
 
-    fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
+    fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> PoolChoice {
         Self::choose_serving(self, view, tags, listed)
     }
 

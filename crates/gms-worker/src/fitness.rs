@@ -14,7 +14,7 @@ use super::context::Context;
 use super::io::Event;
 use super::spec::JobSpec;
 use gms_core::Timestamp;
-use gms_core::roles::{CrontabReport, Findings, Report, Trouble, Unfit};
+use gms_core::roles::{CrontabReport, JobFindings, Report, Trouble, Unfit};
 use litemap::LiteMap;
 
 /// The first pause. It doubles each time: a program that fails on all hosts keeps moving between
@@ -35,7 +35,7 @@ pub(super) struct Fitness {
     /// A text to report if there is no other trouble. An `Err` also counts as failing.
     pub(super) detail: Option<Result<String, String>>,
     /// The job's user or the crontab's version. A report adds the troubles.
-    pub(super) findings: Findings,
+    pub(super) findings: JobFindings,
     pub(super) crontab: Option<Arc<CrontabReport>>,
     pub(super) is_suspended: bool,
     /// Whether the last run left its work to a background process.

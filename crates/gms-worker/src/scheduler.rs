@@ -19,7 +19,7 @@ use super::notices::Notifier;
 use super::outbox::UpdateOutbox;
 use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::spec::ScheduleSpec;
-use gms_core::roles::{Action, Notice, Outcome, Planner, Progress, Run, Step};
+use gms_core::roles::{EntryAction, Notice, Outcome, Planner, Progress, Run, Step};
 use gms_core::{Timestamp, Token};
 
 /// How much later than the program the worker may hear of a signal that both got.
@@ -280,7 +280,7 @@ impl Scheduler {
         let failure = outcome.filter(|outcome| *outcome != Outcome::Exited(0));
         // If the run will be retried, the retry may fall to this host. So even a job with `exits`
         // does not finish yet.
-        let is_open = entry.is_some_and(|entry| matches!(entry.action, Action::Retry(_)));
+        let is_open = entry.is_some_and(|entry| matches!(entry.action, EntryAction::Retry(_)));
         self.next = match (ended, code) {
             (Ended::Unstartable(code), _) => AfterTurn::BackOff(code),
             (_, Some(code)) if job.exits && !is_open => AfterTurn::Finish(Finish::Exited(code)),

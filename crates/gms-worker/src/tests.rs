@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use gms_core::roles::{Action, ClaimId, Entry, Notice, Outcome, Progress, Run, TurnSecret};
+use gms_core::roles::{ClaimId, Entry, EntryAction, Notice, Outcome, Progress, Run, TurnSecret};
 use gms_core::{Timestamp, Token};
 
 use super::*;
@@ -212,7 +212,7 @@ fn a_result_outlasts_its_claim_and_comes_before_the_release() {
     assert!(!asks!(bench, Call::ReleaseBySecret(..)));
     answer!(
         bench,
-        Call::Propose(_, Entry { turn: TURN, action: Action::End(Outcome::Exited(0)), .. }),
+        Call::Propose(_, Entry { turn: TURN, action: EntryAction::End(Outcome::Exited(0)), .. }),
         Ok(Answer::Done)
     );
     assert_eq!(answer!(bench, Call::ReleaseBySecret(..), Ok(Answer::Done)).member, 1);
@@ -258,7 +258,7 @@ fn a_stopping_job_delivers_its_result_elsewhere() {
         answer!(bench, Call::Close(_), Ok(Answer::Done));
         bench.pass(T / 4);
         answer!(bench, Call::Open(..), Ok(Answer::Status(cut_off)));
-        answer!(bench, Call::Propose(_, Entry { action: Action::End(_), .. }), Ok(Answer::Done));
+        answer!(bench, Call::Propose(_, Entry { action: EntryAction::End(_), .. }), Ok(Answer::Done));
         answer!(bench, Call::Close(_), Ok(Answer::Done));
         assert_eq!(answer!(bench, Call::ReleaseBySecret(..), Ok(Answer::Done)).member, 1);
         assert_eq!(bench.take(), [JobOutput::Finished(Finish::Stopped)]);

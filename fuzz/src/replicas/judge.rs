@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use gms_core::engine::Engine;
 use gms_core::member::MemberId;
 use gms_core::protocol::message::ClusterInfo;
-use gms_core::seeds::{Mode, Origin, SeedList};
+use gms_core::seeds::{ListOrigin, Mode, SeedList};
 use gms_core::{Timestamp, View};
 
 /// What was seen of one process.
@@ -27,7 +27,7 @@ impl Judge {
     /// A roll call takes such a response for a promise to use no older list, even after a restart.
     pub fn responds(&mut self, engine: &Engine, info: &ClusterInfo) {
         let list = &info.seeds;
-        if info.membership.is_some() || list.mode() == Mode::Fixed || list.origin() == Origin::Settings {
+        if info.membership.is_some() || list.mode() == Mode::Fixed || list.origin() == ListOrigin::Settings {
             return;
         }
         assert!(
@@ -43,7 +43,7 @@ impl Judge {
     pub fn look(&self, now: Timestamp, engine: &Engine, reached: &mut BTreeSet<String>) {
         let (node, report) = (engine.node(), engine.replica_report(now).expect("it is a replica"));
         let (list, setup) = (node.seeds(), engine.setup().replica.as_ref().expect("it is a replica"));
-        if node.view().is_none() && list.origin() == Origin::Call && !self.heard.contains(list) {
+        if node.view().is_none() && list.origin() == ListOrigin::Call && !self.heard.contains(list) {
             assert!(self.was_ordered || setup.trust_dns.is_some(), "it calls though nobody vouches");
             assert!(setup.voters > 0, "it calls though it never votes");
             assert!(list.seat(&setup.seat).is_none(), "it could resume from its own call");

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Clues, Evidence, JoinCause, OwnSettings};
+use super::{Clues, JoinCause, JoinEvidence, OwnSettings};
 use crate::event::{JoinFailure, Search, SeedAnswer, SharedSeedName, StopReason};
 use crate::seeds::personal::REPLICAS_JOIN;
 
@@ -52,7 +52,7 @@ impl fmt::Display for JoinFailure {
 /// The member's own log can be more exact, because it also knows the member's settings.
 pub fn advice(search: &Search) -> String {
     let own = &OwnSettings { is_alone: true, ..OwnSettings::default() };
-    let evidence = Evidence { own, search, refusal: None, clues: &Clues::default(), stage: None };
+    let evidence = JoinEvidence { own, search, refusal: None, clues: &Clues::default(), stage: None };
     JoinCause::of(&evidence).advice(own).to_string()
 }
 

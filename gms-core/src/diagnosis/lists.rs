@@ -26,7 +26,7 @@ pub const CHANGE_VOTERS: &str = "to change the voters, follow docs/guide/runbook
 
 /// What a joiner knows of its own seed list, and of others.
 #[derive(Clone, Debug)]
-pub struct Lists<'a> {
+pub struct SeedLists<'a> {
     /// The list in use.
     pub own: &'a SeedList,
     /// Whether an entry of that list leads to this process.
@@ -37,7 +37,7 @@ pub struct Lists<'a> {
     pub answers: Vec<(SocketAddr, &'a ClusterInfo)>,
 }
 
-impl Lists<'_> {
+impl SeedLists<'_> {
     /// Explains the wait, if different lists are its cause. Pass `true` if [`Self::with_all_hosts`] has a
     /// list that names this process.
     pub fn hint(&self, is_among_all_hosts: bool) -> Option<Advice> {
@@ -186,7 +186,7 @@ mod tests {
     /// The lists that host 1 is offered, without ports and prefixes.
     fn offers(join: &[u8], answers: &[(SocketAddr, ClusterInfo)]) -> Vec<String> {
         let answers = answers.iter().map(|(at, info)| (*at, info)).collect();
-        let lists = Lists { own: &list(join), is_listed: join.contains(&1), is_stored: false, answers };
+        let lists = SeedLists { own: &list(join), is_listed: join.contains(&1), is_stored: false, answers };
         let is_named = lists.with_all_hosts().is_some_and(|all| all.seat(&seed(0)).is_some());
         let next = lists.hint(is_named).unwrap().next.replace("10.0.0.", "").replace(":7790", "");
         next.split('`').filter_map(|it| it.strip_prefix("--join ")).map(String::from).collect()
@@ -235,8 +235,12 @@ mod tests {
     #[test]
     fn a_stored_list_must_go_first() {
         let (at, info) = working(2, &[2, 4, 5]);
-        let lists =
-            Lists { own: &list(&[1, 2, 3]), is_listed: true, is_stored: true, answers: vec![(at, &info)] };
+        let lists = SeedLists {
+            own: &list(&[1, 2, 3]),
+            is_listed: true,
+            is_stored: true,
+            answers: vec![(at, &info)],
+        };
         assert!(lists.hint(false).unwrap().next.starts_with("delete the file `seeds`"));
     }
 }

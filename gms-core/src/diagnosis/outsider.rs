@@ -15,7 +15,7 @@ use crate::seeds::{SeedName, quorum};
 
 /// Who answers at an address of `--join`.
 #[derive(Clone, Copy, Debug)]
-pub enum Reply<'a> {
+pub enum JoinReply<'a> {
     /// The address is silent, or refuses connections.
     Nobody,
     /// A process with another key, transport, cluster name or list.
@@ -32,7 +32,7 @@ pub struct Outsider<'a> {
     /// The address that it advertises.
     pub own: SocketAddr,
     /// Each address of `--join`, and who answers there.
-    pub replies: &'a [(SocketAddr, Reply<'a>)],
+    pub replies: &'a [(SocketAddr, JoinReply<'a>)],
     /// The number of hosts in `--join any:`, or `None` with fixed seeds.
     pub replica_hosts: Option<usize>,
     /// Whether the cluster has said that it can't reach `own`.
@@ -80,7 +80,7 @@ impl Outsider<'_> {
     /// Looks for a sign that this process, or a voter that waits with it, advertises the wrong address.
     pub fn blame_joiner(&self) -> Option<AdvertiseHint> {
         // Other settings explain more. So does the loss of a majority that has once worked.
-        let has_misfit = self.replies.iter().any(|(_, reply)| matches!(reply, Reply::Misfit));
+        let has_misfit = self.replies.iter().any(|(_, reply)| matches!(reply, JoinReply::Misfit));
         let is_outage =
             |info: &ClusterInfo| info.membership.as_ref().is_some_and(|it| it.isolated && it.view.0 > 1);
         if has_misfit || self.own.ip().is_loopback() || self.peers().any(|(_, info)| is_outage(info)) {
@@ -110,7 +110,7 @@ impl Outsider<'_> {
 
     fn peers(&self) -> impl Iterator<Item = (SocketAddr, &ClusterInfo)> {
         self.replies.iter().filter_map(|(listed, reply)| match reply {
-            Reply::Peer(info) => Some((*listed, *info)),
+            JoinReply::Peer(info) => Some((*listed, *info)),
             _ => None,
         })
     }
@@ -118,7 +118,7 @@ impl Outsider<'_> {
     fn own_entries(&self) -> impl Iterator<Item = SocketAddr> {
         self.replies
             .iter()
-            .filter(|(_, reply)| matches!(reply, Reply::ThisProcess))
+            .filter(|(_, reply)| matches!(reply, JoinReply::ThisProcess))
             .map(|(listed, _)| *listed)
     }
 
@@ -146,7 +146,7 @@ impl Outsider<'_> {
     /// Without a hairpin, the process's own entry is the only silent one. So is a stopped voter's, to a non-voter.
     fn unlisted(&self) -> Option<AdvertiseHint> {
         let own = self.own;
-        let silent = self.replies.iter().filter(|(_, reply)| matches!(reply, Reply::Nobody));
+        let silent = self.replies.iter().filter(|(_, reply)| matches!(reply, JoinReply::Nobody));
         let [&(listed, _)] = silent.collect::<Vec<_>>()[..] else { return None };
         let suggests_nat = match self.replica_hosts {
             // One name for all replicas often lags behind, and then looks the same.
@@ -245,13 +245,13 @@ mod tests {
         ClusterInfo { membership: Some(membership), ..waiting(Some(1)) }
     }
 
-    fn host_1<'a>(replies: &'a [(SocketAddr, Reply<'a>)]) -> Outsider<'a> {
+    fn host_1<'a>(replies: &'a [(SocketAddr, JoinReply<'a>)]) -> Outsider<'a> {
         Outsider { own: inner(1), replies, replica_hosts: None, is_unreachable: false, is_local: |_| false }
     }
 
     #[test]
     fn only_a_working_coordinators_own_answer_shows_a_detour() {
-        let detours = |at, info| host_1(&[(at, Reply::Peer(&info))]).detours().collect::<Vec<_>>();
+        let detours = |at, info| host_1(&[(at, JoinReply::Peer(&info))]).detours().collect::<Vec<_>>();
         assert_eq!(detours(outer(2), member(2, false)), [(outer(2), inner(2))]);
         assert_eq!(detours(inner(2), member(2, false)), []);
         assert_eq!(detours(outer(2), member(3, false)), [], "another member answers");
@@ -261,8 +261,8 @@ mod tests {
 
     #[test]
     fn a_joiner_is_blamed_only_if_nothing_else_explains_the_wait() {
-        use Reply::{Misfit, Nobody, Peer, ThisProcess};
-        let blamed = |replies: [Reply<'_>; 3]| {
+        use JoinReply::{Misfit, Nobody, Peer, ThisProcess};
+        let blamed = |replies: [JoinReply<'_>; 3]| {
             let replies: Vec<_> = (1..).map(outer).zip(replies).collect();
             host_1(&replies).blame_joiner().map(|hint| (hint.listed, hint.is_proven))
         };
@@ -278,8 +278,8 @@ mod tests {
 
     #[test]
     fn a_former_member_is_blamed_only_while_a_working_cluster_refuses_it() {
-        use Reply::{Nobody, Peer, ThisProcess};
-        let blamed = |is_unreachable, replies: [Reply<'_>; 3]| {
+        use JoinReply::{Nobody, Peer, ThisProcess};
+        let blamed = |is_unreachable, replies: [JoinReply<'_>; 3]| {
             let replies: Vec<_> = (1..).map(outer).zip(replies).collect();
             Outsider { is_unreachable, ..host_1(&replies) }.blame_former_member().map(|hint| hint.listed)
         };

@@ -15,12 +15,16 @@ fn own(is_members_only: bool) -> OwnSettings {
     }
 }
 
-fn cause(own: &OwnSettings, answers: &[SeedAnswer], change: impl Fn(Evidence<'_>) -> JoinCause) -> JoinCause {
+fn cause(
+    own: &OwnSettings,
+    answers: &[SeedAnswer],
+    change: impl Fn(JoinEvidence<'_>) -> JoinCause,
+) -> JoinCause {
     let search = &Search::Seeds((0..).map(seed).zip(answers.to_vec()).collect());
-    change(Evidence { own, search, refusal: None, clues: &Clues::default(), stage: None })
+    change(JoinEvidence { own, search, refusal: None, clues: &Clues::default(), stage: None })
 }
 
-fn plainly(evidence: Evidence<'_>) -> JoinCause {
+fn plainly(evidence: JoinEvidence<'_>) -> JoinCause {
     JoinCause::of(&evidence)
 }
 
@@ -61,7 +65,7 @@ fn each_set_of_answers_has_its_cause() {
 fn a_refusal_counts_unless_the_cluster_only_lacks_voters() {
     let refused = |refusal: JoinRefusal| {
         let answers = [Isolated, NoAnswer, NoAnswer];
-        cause(&own(false), &answers, |it| JoinCause::of(&Evidence { refusal: Some(&refusal), ..it }))
+        cause(&own(false), &answers, |it| JoinCause::of(&JoinEvidence { refusal: Some(&refusal), ..it }))
     };
     assert_eq!(refused(JoinRefusal::Busy), JoinCause::Refused(JoinRefusal::Busy));
     assert_matches!(refused(JoinRefusal::Isolated), JoinCause::TooFewVoters { up: 1, .. });
@@ -71,10 +75,12 @@ fn a_refusal_counts_unless_the_cluster_only_lacks_voters() {
 fn a_replicas_own_reason_to_stay_out_is_no_firewall() {
     let replica = OwnSettings { is_replica: true, ..own(false) };
     let with = |stage| {
-        cause(&replica, &[Coordinator(addr(1))], |it| JoinCause::of(&Evidence { stage: Some(stage), ..it }))
+        cause(&replica, &[Coordinator(addr(1))], |it| {
+            JoinCause::of(&JoinEvidence { stage: Some(stage), ..it })
+        })
     };
-    assert_eq!(with(Stage::Joining(addr(2))), JoinCause::NotAdmitted(addr(1)));
-    assert_eq!(with(Stage::Other), JoinCause::ReplicaWaits(None));
+    assert_eq!(with(ReplicaStage::Joining(addr(2))), JoinCause::NotAdmitted(addr(1)));
+    assert_eq!(with(ReplicaStage::Other), JoinCause::ReplicaWaits(None));
 }
 
 #[test]

@@ -9,12 +9,12 @@ use std::time::Duration;
 use crate::event::State;
 use crate::io::{Input, Output, Update};
 use crate::membership::past::Past;
-use crate::membership::replicas::discovery::Listing;
+use crate::membership::replicas::discovery::DnsListing;
 use crate::membership::replicas::lookups::{Answer, LookupWork};
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::report::{BootstrapError, BootstrapProgress, ReplicaReport};
 use crate::model::token::Token;
-use crate::seeds::personal::Origin;
+use crate::seeds::personal::ListOrigin;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 use crate::wire::container::ReplicaField;
@@ -84,7 +84,7 @@ impl Engine {
     }
 
     /// Takes the dated answers for all names. [`Engine::poll_lookups`] does this for its driver.
-    pub fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
+    pub fn handle_listing(&mut self, now: Timestamp, listing: DnsListing) {
         self.node.handle_listing(now, listing);
     }
 
@@ -187,7 +187,7 @@ impl Engine {
         let stored = self.store.wanted.as_ref().or(self.setup.stored_seeds.as_ref());
         // `gms recover` works until the first seat is personal.
         let is_forced = |list: &&SeedList| {
-            list.origin() == Origin::Recovery && stored.is_none_or(|it| list.is_newer_than(it))
+            list.origin() == ListOrigin::Recovery && stored.is_none_or(|it| list.is_newer_than(it))
         };
         past.seeds.as_ref().filter(is_forced).or(stored).cloned()
     }

@@ -16,7 +16,7 @@ use super::{QuorumReport, SeedAnswer};
 
 /// The time-limited right to act for the cluster. An expired lease is never renewed, only replaced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Lease {
+pub struct LeaseStatus {
     /// The lease's sequence number under the current member id.
     pub number: u64,
     /// The fencing token of the view in which the lease started.
@@ -131,7 +131,7 @@ pub struct Status {
     /// The time left of the cluster's startup grace period.
     pub startup_grace_left: Duration,
     /// The right to act for the cluster, if the member has it.
-    pub lease: Option<Lease>,
+    pub lease: Option<LeaseStatus>,
     /// The time left of the lease, unless further messages renew it.
     pub connected_for: Duration,
     /// The timing in force.

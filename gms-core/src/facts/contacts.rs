@@ -19,7 +19,7 @@ mod record;
 
 #[cfg(test)]
 pub(crate) use exchange::Proof;
-pub(crate) use exchange::Shown;
+pub(crate) use exchange::ShownView;
 pub(crate) use record::{Contact, Record};
 
 use std::collections::BTreeMap;

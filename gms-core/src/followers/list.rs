@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 use super::Shown;
-use super::serving::{Choice, Ledger};
+use super::serving::{Ledger, PoolChoice};
 
 /// How many departures a reader may be behind before their reasons are lost.
 const DEPARTURES_MAX: usize = 1024;
@@ -166,7 +166,7 @@ impl MemberList {
 
     /// Applies the serving rule to the pool with these `tags`. `listed` has the keys of the follower's
     /// last list. Returns `None` before the first view.
-    pub fn choose(&self, now: Timestamp, tags: &[(String, String)], listed: &[u32]) -> Option<Choice> {
+    pub fn choose(&self, now: Timestamp, tags: &[(String, String)], listed: &[u32]) -> Option<PoolChoice> {
         let is_silent =
             |why: &Departure| matches!(why, Departure::Crashed(it) if it.verdict == Verdict::Silent);
         let silent: Vec<_> =
@@ -180,7 +180,7 @@ impl MemberList {
         me: &MemberId,
         tags: &[(String, String)],
         listed: &[u32],
-        choice: &mut Choice,
+        choice: &mut PoolChoice,
     ) {
         if let Some(ledger) = &self.ledger
             && self.shown.partial.is_some()

@@ -36,7 +36,7 @@ const FOLLOWS: u32 = 6;
 
 /// A listed member that the view lacks.
 #[derive(Debug)]
-struct Held {
+struct HeldMember {
     row: ViewMember,
     /// When the hold began. In a cluster with jobs, it begins again after each outage.
     since: Timestamp,
@@ -55,7 +55,7 @@ pub(crate) struct Roster {
     distrust: Distrust,
     /// The last view. With jobs, it is that of a cluster in which this process has had a lease.
     view: Option<Arc<View>>,
-    held: Vec<Held>,
+    held: Vec<HeldMember>,
     /// The [`weight`] of the list, if it was needed since the list last changed.
     weight: Option<usize>,
     /// The members at whose address another incarnation has answered.
@@ -263,7 +263,7 @@ impl Roster {
             let is_unconfirmed = sign == Sign::Unknown && self.doubts.of(&member.id).failures == 0;
             let kept_until =
                 if is_unconfirmed { now + facts.timing().member_timeout } else { self.half_silent_until };
-            self.held.push(Held { row: old.at(place).clone(), since: now, expected_until, kept_until });
+            self.held.push(HeldMember { row: old.at(place).clone(), since: now, expected_until, kept_until });
         }
     }
 
@@ -366,7 +366,7 @@ impl Roster {
 /// Returns the size of a list, of which half may fall silent. This host's members count as one, because no
 /// cut can hide them. That does not apply to a list without other hosts.
 //= docs/protocol.md#rp-32
-fn weight(facts: &Facts, view: &View, held: &[Held]) -> usize {
+fn weight(facts: &Facts, view: &View, held: &[HeldMember]) -> usize {
     let size = view.len() + held.len();
     let all = view.records().chain(held.iter().map(|it| &*it.row.member));
     let here = all.filter(|it| is_here(facts, it)).count();

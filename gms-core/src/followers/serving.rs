@@ -31,7 +31,7 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 use super::Gray;
-use former::{Change, Formers};
+use former::{Formers, StateChange};
 
 /// Members that drop out within this time of each other may share the cause.
 pub const RECENT: Duration = Duration::from_secs(30);
@@ -135,7 +135,7 @@ pub(crate) struct Ledger {
 
 /// The answer for one pool.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Choice {
+pub struct PoolChoice {
     /// The members that should get requests, in the view's order.
     pub members: Vec<Arc<Member>>,
     /// Says why, if they are listed against advice, the pool is awaited, or no member has its tags.
@@ -183,7 +183,11 @@ impl Ledger {
             // Without its last serving moment, the old pool would take a long-dead server for a recent one.
             let changes_pools = after.is_some_and(|after| after.tag(SERVICE_TAG) != before.tag(SERVICE_TAG));
             if is != Some(was) || changes_pools {
-                self.former.note(now, None, Change { before: Arc::clone(before), was, is, has_successor });
+                self.former.note(
+                    now,
+                    None,
+                    StateChange { before: Arc::clone(before), was, is, has_successor },
+                );
             } else if after.is_some_and(|after| after.tags == before.tags) {
                 continue;
             }
@@ -200,7 +204,7 @@ impl Ledger {
                     self.former.note(
                         now,
                         Some(service.name()),
-                        Change { before: entry, was, is, has_successor },
+                        StateChange { before: entry, was, is, has_successor },
                     );
                 }
             }
@@ -225,13 +229,13 @@ impl Ledger {
         tags: &[(String, String)],
         listed: &[u32],
         silent: &[MemberId],
-    ) -> Choice {
+    ) -> PoolChoice {
         let state = |member: &Member| self.service(member);
         let records = self.view.members().iter().map(|row| &row.member);
         let entries = Vec::from_iter(records.clone().filter_map(|it| entry_in(it, tags)));
         let pool = entries.iter();
         let silent: BTreeSet<_> = silent.iter().copied().collect();
-        let mut choice = Choice { lost: self.lost_hosts(tags, &silent), ..Choice::default() };
+        let mut choice = PoolChoice { lost: self.lost_hosts(tags, &silent), ..PoolChoice::default() };
 
         self.add_serving(pool.clone(), &mut choice);
         if !choice.members.is_empty() {
@@ -276,7 +280,7 @@ impl Ledger {
     }
 
     /// Adds the members of `pool` that serve, and the gray ones if those are more.
-    fn add_serving<'a>(&self, pool: impl Iterator<Item = &'a Arc<Member>> + Clone, choice: &mut Choice) {
+    fn add_serving<'a>(&self, pool: impl Iterator<Item = &'a Arc<Member>> + Clone, choice: &mut PoolChoice) {
         let serves = |it: &Member| self.service(it) == Service::Serving;
         // A gray member counts only if nothing else stands against it.
         let as_gray = |it: &Member| {
@@ -303,7 +307,7 @@ impl Ledger {
         tags: &[(String, String)],
         listed: &[u32],
         is_filling: bool,
-        choice: &mut Choice,
+        choice: &mut PoolChoice,
     ) {
         let known: BTreeSet<_> =
             self.view.records().map(service_key).chain(self.former.of_members().map(|it| it.key)).collect();
@@ -318,7 +322,7 @@ impl Ledger {
         let is_backend = |it: &Arc<Member>| !is_here(it) && self.service(it) == Service::Serving;
         let may_be_cut_off = unknown * 2 >= listed.len() && !choice.members.iter().any(is_backend);
         if unknown > 0 && (is_filling || may_be_cut_off) && !has_drain() {
-            *choice = Choice { warning: Some(PARTIAL.into()), is_awaited: true, ..Choice::default() };
+            *choice = PoolChoice { warning: Some(PARTIAL.into()), is_awaited: true, ..PoolChoice::default() };
         }
     }
 

@@ -3,7 +3,7 @@
 //! A [`FinalCheck`] is the last test of one suspect before its removal. The checker is normally
 //! the coordinator. It runs at most one check per suspect, and later accusations join that
 //! check. A check is *official* if its verdict may remove the suspect, rather than only inform a
-//! user. A function returns [`CheckResult`] when its event decides a check or revokes a verdict.
+//! user. A function returns [`FinishedCheck`] when its event decides a check or revokes a verdict.
 //!
 //! Members often die together, so checks affect each other. No suspect may serve as a *verifier*,
 //! one of the two members that test another suspect on the checker's behalf.
@@ -22,7 +22,7 @@ use crate::health::head_start;
 use crate::health::peers::{Peer, Peers};
 use crate::health::received_accusations::ActiveAccusation;
 use crate::health::removal::revoke;
-use crate::health::verdict::{CheckResult, PROOF_MAX};
+use crate::health::verdict::{FinishedCheck, PROOF_MAX};
 use crate::io::ProbeId;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
@@ -36,7 +36,7 @@ pub(super) fn handle_contact(
     peers: &mut Peers,
     contact: &Contact,
     out: &mut Outbox,
-) -> Option<CheckResult> {
+) -> Option<FinishedCheck> {
     let peer = peers.known(&contact.from)?;
     if let Some(check) = &peer.final_check {
         return if check.is_alive_by(contact) { end(facts, peer, Verdict::Alive, out) } else { None };
@@ -52,7 +52,7 @@ pub(super) fn handle_unreachable(
     peers: &mut Peers,
     member: &MemberId,
     out: &mut Outbox,
-) -> Option<CheckResult> {
+) -> Option<FinishedCheck> {
     let peer = peers.known(member)?;
     let check = peer.final_check.as_mut()?;
     check.handle_unreachable(facts);
@@ -94,7 +94,7 @@ pub(super) fn handle_heard(
     member: MemberId,
     by: MemberId,
     out: &mut Outbox,
-) -> Option<CheckResult> {
+) -> Option<FinishedCheck> {
     let peer = peers.known(&member)?;
     if let Some(check) = &mut peer.final_check {
         check.note_finding(by, Finding::Alive);
@@ -173,7 +173,7 @@ pub(super) fn handle_verify_reply(
     suspect: &MemberId,
     finding: Finding,
     out: &mut Outbox,
-) -> Option<CheckResult> {
+) -> Option<FinishedCheck> {
     let peer = peers.known(suspect)?;
     let check = peer.final_check.as_mut().filter(|check| check.id() == id)?;
     if !check.handle_finding(facts, from, finding, out) {
@@ -192,7 +192,7 @@ pub(super) fn handle_probe_done(
     probe: ProbeId,
     outcome: ProbeOutcome,
     out: &mut Outbox,
-) -> Option<Option<CheckResult>> {
+) -> Option<Option<FinishedCheck>> {
     let is_probed = |peer: &Peer| peer.final_check.as_ref().is_some_and(|check| check.is_probed_by(probe));
     let peer = peers.iter_mut().map(|(_, peer)| peer).find(|peer| is_probed(peer))?;
     let check = peer.final_check.as_mut()?;
@@ -204,7 +204,7 @@ pub(super) fn handle_probe_done(
 }
 
 /// Repeats the requests that are due, and ends the checks that have timed out.
-pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<CheckResult> {
+pub(super) fn handle_timeout(facts: &Facts, peers: &mut Peers, out: &mut Outbox) -> Vec<FinishedCheck> {
     if facts.now < peers.timers.final_checks {
         return Vec::new();
     }
@@ -237,7 +237,7 @@ pub(super) fn handle_view_installed(facts: &Facts, peers: &mut Peers) {
     }
 }
 
-fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<CheckResult> {
+fn end(facts: &Facts, peer: &mut Peer, verdict: Verdict, out: &mut Outbox) -> Option<FinishedCheck> {
     peer.final_check.take().map(|check| check.end(facts, verdict, out))
 }
 

@@ -36,7 +36,7 @@ use crate::view::reach;
 use gray::LinkTests;
 use lateness::Lateness;
 use leavers::Leavers;
-use lists::{Announcer, Lists};
+use lists::{Announcer, QuietLists};
 
 /// The shortest step. An ordinary scheduler delays a process by several milliseconds.
 const STEP_MIN: Duration = Duration::from_millis(10);
@@ -48,7 +48,7 @@ pub(crate) struct EarlyWarning {
     pub(crate) is_followed: bool,
     own: Lateness,
     announcer: Announcer,
-    lists: Lists,
+    lists: QuietLists,
     link_tests: LinkTests,
     leavers: Leavers,
     warned: BTreeSet<MemberId>,

@@ -28,7 +28,7 @@ use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::heartbeat_request::{ATTEMPTS, HeartbeatRequest};
 use crate::health::received_accusations::ActiveAccusation;
-use crate::health::verdict::{CheckResult, VerdictInForce};
+use crate::health::verdict::{FinishedCheck, VerdictInForce};
 use crate::io::outbox::Outbox;
 use crate::io::{CommandToken, ProbeId};
 use crate::member::MemberId;
@@ -43,7 +43,7 @@ const USERS_MAX: usize = 16;
 
 /// How far a check has come. Any stage ends at a sign of life, or at the deadline for `Silent`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
+enum CheckStage {
     /// The checker sends heartbeat requests, probes and requests to the verifiers.
     Asking,
     /// The suspect has responded that it is sick, so further requests are pointless.
@@ -72,7 +72,7 @@ pub(super) struct FinalCheck {
     /// When our probe was last refused.
     refused_at: Option<Timestamp>,
     verifiers: Verifiers,
-    stage: Stage,
+    stage: CheckStage,
     early_recheck: EarlyRecheck,
     /// Whether a datagram to the suspect came back as unreachable.
     is_unreachable: bool,
@@ -105,7 +105,7 @@ impl FinalCheck {
             outcome: None,
             refused_at: None,
             verifiers: Verifiers::new(id, suspect, chosen),
-            stage: Stage::Asking,
+            stage: CheckStage::Asking,
             early_recheck: EarlyRecheck::Unwanted,
             is_unreachable: false,
             has_lost_watcher: false,
@@ -139,7 +139,7 @@ impl FinalCheck {
     }
 
     pub(super) const fn is_rechecking(&self) -> bool {
-        matches!(self.stage, Stage::Rechecking)
+        matches!(self.stage, CheckStage::Rechecking)
     }
 
     pub(super) const fn is_official(&self) -> bool {
@@ -191,7 +191,7 @@ impl FinalCheck {
     pub(super) fn send_requests(&mut self, facts: &Facts, out: &mut Outbox) {
         // Send nothing once the grace period has started. Over QUIC the recheck needs an ICMP
         // error, and kernels rate-limit those.
-        if self.stage != Stage::Asking {
+        if self.stage != CheckStage::Asking {
             self.request.skip(facts.now);
             return;
         }
@@ -215,7 +215,7 @@ impl FinalCheck {
         rng: &mut Rng,
         out: &mut Outbox,
     ) {
-        if self.stage == Stage::Asking {
+        if self.stage == CheckStage::Asking {
             self.verifiers.replace(facts, verifier, &self.accusations, barred, rng, out);
         }
     }
@@ -285,7 +285,7 @@ impl FinalCheck {
             // The kernel may have rate-limited its ICMP error, so repeat the recheck.
             //= docs/protocol.md#fd-21
             ProbeOutcome::TimedOut if self.is_rechecking() => {
-                self.stage = Stage::Grace { ends: facts.now };
+                self.stage = CheckStage::Grace { ends: facts.now };
                 None
             }
             ProbeOutcome::Refused => {
@@ -296,7 +296,7 @@ impl FinalCheck {
             //= docs/protocol.md#fd-28
             ProbeOutcome::Sick => {
                 self.outcome = Some(outcome);
-                self.stage = Stage::Sick;
+                self.stage = CheckStage::Sick;
                 None
             }
             // Silence: a stopped process keeps its listener, and its kernel accepts.
@@ -313,7 +313,7 @@ impl FinalCheck {
             ProbeOutcome::LocalFault => {
                 if self.is_rechecking() {
                     // A local error says nothing about the suspect, so repeat the recheck.
-                    self.stage = Stage::Grace { ends: facts.now + self.request.step };
+                    self.stage = CheckStage::Grace { ends: facts.now + self.request.step };
                 }
                 self.outcome = self.outcome.or(Some(outcome));
                 None
@@ -327,7 +327,7 @@ impl FinalCheck {
         if self.is_rechecking() {
             // The port no longer refuses connections, so the earlier refusals prove nothing.
             self.outcome = None;
-            self.stage = Stage::Asking;
+            self.stage = CheckStage::Asking;
         }
         // Keep an earlier outcome that says more.
         if !matches!(self.outcome, Some(ProbeOutcome::Refused | ProbeOutcome::Sick)) {
@@ -365,7 +365,7 @@ impl FinalCheck {
     }
 
     const fn recheck_at(&self) -> Timestamp {
-        if let Stage::Grace { ends } = self.stage { ends } else { Timestamp::FAR_FUTURE }
+        if let CheckStage::Grace { ends } = self.stage { ends } else { Timestamp::FAR_FUTURE }
     }
 
     pub(super) fn handle_timeout(&mut self, facts: &Facts, out: &mut Outbox) {
@@ -382,7 +382,7 @@ impl FinalCheck {
     pub(super) fn move_by(&mut self, pause: Duration) {
         self.late_from = self.late_from + pause;
         self.request.move_by(pause);
-        if let Stage::Grace { ends } = &mut self.stage {
+        if let CheckStage::Grace { ends } = &mut self.stage {
             *ends = *ends + pause;
         }
     }
@@ -395,7 +395,7 @@ impl FinalCheck {
     }
 
     /// Ends with a verdict.
-    pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> CheckResult {
+    pub(super) fn end(self, facts: &Facts, verdict: Verdict, out: &mut Outbox) -> FinishedCheck {
         let record = facts.contacts.get(&self.request.target);
         let last = record.map_or(facts.now, |r| r.silent_since(self.request.started_at));
         let evidence = Arc::new(Evidence {
@@ -419,7 +419,7 @@ impl FinalCheck {
             relies_on_one_refusal: self.relies_on_one_refusal(facts, verdict),
             late_from: self.late_from,
         });
-        CheckResult {
+        FinishedCheck {
             suspect: self.request.target,
             evidence,
             is_official: self.is_official,
@@ -431,7 +431,7 @@ impl FinalCheck {
 
     /// Starts a probe, unless one is running, the grace period has started or the suspect is sick.
     fn start_probe(&mut self, facts: &Facts, out: &mut Outbox) {
-        if self.stage == Stage::Asking {
+        if self.stage == CheckStage::Asking {
             let left = self.request.ends.since(facts.now).max(self.request.step);
             self.request.connect(facts, left, out);
         }

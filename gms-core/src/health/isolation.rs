@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use crate::config::Timing;
-use crate::facts::contacts::{Contacts, Record, Shown};
+use crate::facts::contacts::{Contacts, Record, ShownView};
 use crate::member::MemberId;
 use crate::seeds::quorum;
 use crate::time::Timestamp;
@@ -41,7 +41,7 @@ pub(crate) fn heard_until(
     }
     let accepted = pending.map(|p| p.tag);
     // The voter must be in an older view, or in ours with no accepted change that we lack.
-    let counts = |shown: Shown| {
+    let counts = |shown: ShownView| {
         planted!(NewerAcksCount => if shown.view > view.id() { return true; });
         planted!(OtherAcceptedCounts => if shown.view == view.id() { return true; });
         let agrees = shown.accepted.is_none() || shown.accepted == accepted;

@@ -4,7 +4,7 @@
 //! lease to that time, and emits an event when a lease starts or ends. An expired lease never
 //! resumes, because the application may already have stopped its work. Later acks start a new one.
 
-use crate::event::{Event, Lease};
+use crate::event::{Event, LeaseStatus};
 use crate::io::outbox::Outbox;
 use crate::model::token::Token;
 use crate::time::Timestamp;
@@ -12,13 +12,13 @@ use crate::time::Timestamp;
 /// Starts, extends and ends leases.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    current: Option<Lease>,
+    current: Option<LeaseStatus>,
     last_number: u64,
 }
 
 impl Leases {
     /// The lease in force.
-    pub(crate) fn current(&self, now: Timestamp) -> Option<Lease> {
+    pub(crate) fn current(&self, now: Timestamp) -> Option<LeaseStatus> {
         self.current.filter(|lease| lease.until > now)
     }
 
@@ -35,7 +35,7 @@ impl Leases {
         }
         if until > now {
             self.last_number += 1;
-            self.current = Some(Lease { number: self.last_number, token, until });
+            self.current = Some(LeaseStatus { number: self.last_number, token, until });
             out.event(Event::LeaseStarted { token });
         }
     }

@@ -31,7 +31,7 @@ use crate::health::crash_signals::CrashSignals;
 use crate::health::link_watch::link_report;
 use crate::health::pause::PauseDetector;
 use crate::health::peers::{Peer, Peers, Timers};
-use crate::health::verdict::{CheckResult, VerdictInForce};
+use crate::health::verdict::{FinishedCheck, VerdictInForce};
 use crate::health::verification::Verifications;
 use crate::health::{accusation, checker, head_start, removal, ring};
 use crate::io::outbox::Outbox;
@@ -528,7 +528,7 @@ impl Health {
     }
 
     /// Applies the result of a final check. `by` is the suspect if its own message ended the check.
-    fn conclude(&mut self, facts: &Facts, mut ended: CheckResult, by: MemberId, out: &mut Outbox) {
+    fn conclude(&mut self, facts: &Facts, mut ended: FinishedCheck, by: MemberId, out: &mut Outbox) {
         let verdict = ended.evidence.verdict;
         for token in &ended.tokens {
             out.command_done(*token, blame::check_result(facts, &ended.suspect, ended.in_force.as_ref()));
@@ -552,7 +552,7 @@ impl Health {
     }
 
     //= docs/protocol.md#fd-20
-    fn conclude_alive(&mut self, facts: &Facts, ended: &CheckResult, by: MemberId, out: &mut Outbox) {
+    fn conclude_alive(&mut self, facts: &Facts, ended: &FinishedCheck, by: MemberId, out: &mut Outbox) {
         let id = ended.suspect;
         let evidence = Arc::clone(&ended.evidence);
         if ended.is_official || !ended.evidence.accusations.is_empty() {

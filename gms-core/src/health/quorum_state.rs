@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::{ContactReport, Event, Lease, ViewChange};
+use crate::event::{ContactReport, Event, LeaseStatus, ViewChange};
 use crate::facts::Facts;
 use crate::facts::contacts::Contact;
 use crate::health::isolation::{self, Isolation, IsolationChange, Pending};
@@ -73,7 +73,7 @@ impl QuorumState {
     }
 
     /// The right to act, if this member has it.
-    pub(crate) fn lease(&self, now: Timestamp) -> Option<Lease> {
+    pub(crate) fn lease(&self, now: Timestamp) -> Option<LeaseStatus> {
         self.leases.current(now)
     }
 

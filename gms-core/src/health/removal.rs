@@ -15,7 +15,7 @@ use crate::evidence::{Finding, Verdict, VerifierReport};
 use crate::facts::Facts;
 use crate::health::final_check::verifiers;
 use crate::health::peers::{Peer, Peers};
-use crate::health::verdict::{CheckResult, VerdictInForce};
+use crate::health::verdict::{FinishedCheck, VerdictInForce};
 use crate::member::MemberId;
 use crate::time::Timestamp;
 
@@ -42,7 +42,7 @@ pub(super) fn revoke(
     member: MemberId,
     peer: &mut Peer,
     by: Option<MemberId>,
-) -> Option<CheckResult> {
+) -> Option<FinishedCheck> {
     let mut evidence = Arc::unwrap_or_clone(peer.verdict.take()?.evidence);
     evidence.verdict = Verdict::Alive;
     evidence.silent_for = facts.contacts.get(&member).map_or_default(|r| r.silence(facts.now));
@@ -50,7 +50,7 @@ pub(super) fn revoke(
         let report = VerifierReport { by, finding: Some(Finding::Alive) };
         verifiers::note_report(&mut evidence.verifiers, report);
     }
-    Some(CheckResult {
+    Some(FinishedCheck {
         suspect: member,
         evidence: Arc::new(evidence),
         is_official: true,

@@ -59,7 +59,7 @@ impl VerdictInForce {
 
 /// A final check that is over.
 #[derive(Debug)]
-pub(super) struct CheckResult {
+pub(super) struct FinishedCheck {
     pub(super) suspect: MemberId,
     pub(super) evidence: Arc<Evidence>,
     /// Whether the verdict may remove the suspect, rather than only inform a user.

@@ -5,14 +5,14 @@
 //! A turn is one term of ownership, identified by a growing fencing token. An owner releases a role
 //! by setting its request's `done` to the token of its turn.
 //!
-//! The record's extensions have the details, by the same index: a [`Kind`] (such
+//! The record's extensions have the details, by the same index: a [`RequestKind`] (such
 //! as lock or job) and a [`RequestDetails`] (such as schedules and addresses).
 
 use std::collections::BTreeMap;
 
 use crate::model::roles::job::JobUpdate;
 use crate::model::roles::request::{
-    Kind, MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, RequestDetails, RoleRequest, ShardsRequest, shard_of,
+    MEMBER_ROLES_MAX, ROLE_REQUESTS_MAX, RequestDetails, RequestKind, RoleRequest, ShardsRequest, shard_of,
 };
 use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
@@ -99,7 +99,7 @@ impl Member {
     }
 
     /// Returns the kind of the role request at this index.
-    pub(crate) fn kind_at(&self, index: usize) -> Kind {
+    pub(crate) fn kind_at(&self, index: usize) -> RequestKind {
         v2::read_kind(&self.extensions, index)
     }
 
@@ -119,7 +119,7 @@ impl Member {
     }
 
     /// Returns the kind of the request that covers `role`.
-    pub(crate) fn kind_of(&self, role: &str) -> Kind {
+    pub(crate) fn kind_of(&self, role: &str) -> RequestKind {
         // Most records have no kinds, so skip the search for them.
         let request = if self.has_only_bare_jobs() { None } else { self.cover(role) };
         request.map(|(index, _)| self.kind_at(index)).unwrap_or_default()
@@ -133,7 +133,7 @@ impl Member {
 
     /// Returns the names of the roles and groups that the member's own process asks for. Locks don't count.
     pub fn own_roles(&self) -> impl Iterator<Item = &str> {
-        let is_own = |kind: Kind| !kind.is_client && !kind.is_lock;
+        let is_own = |kind: RequestKind| !kind.is_client && !kind.is_lock;
         let own = self.roles.iter().enumerate().filter(move |(index, _)| is_own(self.kind_at(*index)));
         own.map(|(_, request)| request.role.as_str())
     }

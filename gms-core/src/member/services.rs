@@ -16,6 +16,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::tags::Tag;
 use super::{Member, TAG_VALUE_BYTES_MAX, TAGS_MAX};
 
 /// Most named services of one member.
@@ -33,8 +34,6 @@ pub const HEALTH_TAG: &str = "gms.health";
 pub const UNCHECKED_TAG: &str = "gms.unchecked";
 /// The first tag with named services. The next ones end in `.2`, `.3` and so on.
 const NAMED_TAG: &str = "gms.services";
-
-type Tag = (String, String);
 
 /// One of the services on a member's host, for [`Builder::service`](crate::Builder::service).
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -16,7 +16,7 @@ const NAMED_MAX: usize = 12;
 const OWN_PREFIX: &str = "gms.";
 
 /// A key and its value.
-type Tag = (String, String);
+pub(super) type Tag = (String, String);
 
 /// Parses one `KEY=VALUE`, in which a comma separates nothing.
 ///

@@ -38,7 +38,7 @@ use crate::view::{Crashed, reach};
 use candidate::{QueueAction, QueuedJoiner};
 
 pub(crate) use rejection::{clash, clashes, fits_list, of_release};
-pub(crate) use roster::Roster;
+pub(crate) use roster::JoinRoster;
 
 /// The queue limit for non-voting joiners; the rest must retry. It bounds the coordinator's work
 /// per input, which delays its heartbeats. The limit for voters is twice as high.
@@ -61,7 +61,7 @@ const REPORTED_MAX: usize = 64;
 
 /// A received join request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Join<'a> {
+pub(crate) struct JoinRequest<'a> {
     /// The other end of its connection.
     pub(crate) from: SocketAddr,
     pub(crate) reply: ReplyHandle,
@@ -71,7 +71,7 @@ pub(crate) struct Join<'a> {
     pub(crate) seeds: &'a SeedList,
 }
 
-impl Join<'_> {
+impl JoinRequest<'_> {
     /// Whether the request came from the host that the joiner advertises. If not, our tests of
     /// the joiner could hit an unrelated host.
     //= docs/protocol.md#vw-12
@@ -147,7 +147,7 @@ impl Admission {
     pub(crate) fn handle_join(
         &mut self,
         facts: &Facts,
-        join: Join<'_>,
+        join: JoinRequest<'_>,
         redirect: Option<ClusterInfo>,
         out: &mut Outbox,
     ) -> AfterJoin {
@@ -245,7 +245,7 @@ impl Admission {
         if facts.isolated {
             return found;
         }
-        let mut roster = Roster::default();
+        let mut roster = JoinRoster::default();
         for candidate in self.ready(facts) {
             if roster.add(&candidate.member) {
                 found.joiners.push(Arc::clone(&candidate.member));
@@ -359,7 +359,7 @@ impl Admission {
     }
 
     //= docs/protocol.md#lv-6
-    fn is_full_for(&self, facts: &Facts, join: &Join<'_>) -> bool {
+    fn is_full_for(&self, facts: &Facts, join: &JoinRequest<'_>) -> bool {
         let unverified = || self.queue.iter().filter(|candidate| !candidate.is_reached).count();
         let room = self.members_max.saturating_sub(facts.view.len()).min(QUEUE_MAX);
         // Each joiner must be introduced to each member, so a larger cluster admits fewer joiners
@@ -370,7 +370,7 @@ impl Admission {
         self.queue.len() >= room || !join.is_from_its_host() && unverified() >= UNVERIFIED_MAX
     }
 
-    fn enqueue(&mut self, facts: &Facts, join: Join<'_>, out: &mut Outbox) {
+    fn enqueue(&mut self, facts: &Facts, join: JoinRequest<'_>, out: &mut Outbox) {
         // An earlier joiner at the same address may have died, so test it again.
         let is_there =
             |c: &&mut QueuedJoiner| c.is_reached && rejection::share_address(&c.member, join.member);

@@ -6,7 +6,7 @@
 //!
 //! A wall clock may jump (a "step"), as when an operator sets it. Periodic rounds would notice that
 //! too late. So a member whose clock has stepped polls at once, and tags its requests with
-//! `Tag::ClockAfterStep`. If it is a voter, the recipients then poll it back.
+//! `PollTag::ClockAfterStep`. If it is a voter, the recipients then poll it back.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ use crate::model::small_map::SmallMap;
 use crate::time::{Timestamp, WallClock};
 use crate::view::Having;
 
-use super::seed_table::{SeedTable, Tag, time_of};
+use super::seed_table::{PollTag, SeedTable, time_of};
 
 /// The polling period, in member timeouts. It can be long, because it only has to catch drift.
 const ROUND_EVERY: u32 = 12;
@@ -109,13 +109,13 @@ impl ClockPoll {
         (requester, request): (MemberId, Asked),
         out: &mut Outbox,
     ) {
-        let is_new = Tag::ClockAfterStep.is_on(request) && self.is_on();
+        let is_new = PollTag::ClockAfterStep.is_on(request) && self.is_on();
         let Some(voter) = other_voters(facts).find(|voter| is_new && voter.id == requester) else { return };
         let next_at = facts.now + facts.timing().retry_interval();
         let awaited =
             self.awaited.entry(requester).or_insert_with(|| Awaited { next_at, ..Awaited::default() });
-        // Never `Tag::ClockAfterStep`, or two voters with stepped clocks would poll each other forever.
-        let asked = Tag::Clock.at(facts.now);
+        // Never `PollTag::ClockAfterStep`, or two voters with stepped clocks would poll each other forever.
+        let asked = PollTag::Clock.at(facts.now);
         awaited.since = time_of(asked);
         awaited.send_request(voter, asked, seeds, out);
     }
@@ -127,7 +127,7 @@ impl ClockPoll {
         let Some((awaited, seat)) = awaited.zip(seat) else { return false };
         let requested_at = time_of(info.asked);
         facts.seat_clocks.record(seat, Reading::new(info.sender, info.unix_us, requested_at, facts.now));
-        awaited.stepped_at.take_if(|at| Tag::ClockAfterStep.is_on(info.asked) && requested_at >= *at);
+        awaited.stepped_at.take_if(|at| PollTag::ClockAfterStep.is_on(info.asked) && requested_at >= *at);
         if requested_at >= awaited.since && awaited.stepped_at.is_none() {
             self.awaited.remove(&info.sender);
         }
@@ -150,7 +150,7 @@ impl ClockPoll {
             *round_at = now + timing.member_timeout * ROUND_EVERY;
             for voter in other_voters(facts) {
                 let awaited = self.awaited.entry(voter.id).or_default();
-                (awaited.since, awaited.next_at) = (time_of(Tag::Clock.at(now)), now);
+                (awaited.since, awaited.next_at) = (time_of(PollTag::Clock.at(now)), now);
                 awaited.stepped_at = has_stepped.then_some(awaited.since).or(awaited.stepped_at);
             }
         }
@@ -160,7 +160,7 @@ impl ClockPoll {
         for (id, awaited) in self.awaited.iter_mut().filter(|(_, awaited)| awaited.next_at <= now) {
             awaited.next_at = now + timing.retry_interval();
             let Some(voter) = facts.view.member(id) else { continue };
-            let tag = if awaited.stepped_at.is_some() { Tag::ClockAfterStep } else { Tag::Clock };
+            let tag = if awaited.stepped_at.is_some() { PollTag::ClockAfterStep } else { PollTag::Clock };
             let frame = awaited.send_request(voter, tag.at(now), seeds, out);
             awaited.tries = awaited.tries.wrapping_add(1);
             // Datagrams to this voter may be blocked, so sometimes try a stream too.

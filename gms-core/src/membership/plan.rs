@@ -23,7 +23,7 @@ use crate::seeds::{SeedChange, quorum};
 use crate::time::Timestamp;
 use crate::view::{Change, Crashed, Expelled, Having, ViewId};
 
-use super::admission::{self, Admissible, Roster};
+use super::admission::{self, Admissible, JoinRoster};
 use super::proposer::Plan;
 use super::removal_vote_requests::{RemovalVoteRequests, RemovalVoteState};
 use super::replicas::ReplicaStep;
@@ -187,7 +187,7 @@ fn failed(agenda: Agenda<'_>, replaced: &[Crashed]) -> Vec<Crashed> {
 /// An invalid change would block all progress, because a ballot's value is never replaced.
 fn add_records(facts: &Facts, agenda: Agenda<'_>, joiners: &[Arc<Member>], change: &mut Change) {
     if !joiners.is_empty() {
-        let mut roster = Roster::of(staying(facts, change));
+        let mut roster = JoinRoster::of(staying(facts, change));
         change.joined = joiners.iter().filter(|joiner| roster.add(joiner)).cloned().collect();
     }
     for record in agenda.requests.updates() {

@@ -34,7 +34,7 @@ pub(crate) enum Plan {
 }
 
 #[derive(Clone, Default, Debug)]
-enum Stage {
+enum ProposalStage {
     #[default]
     Idle,
     /// Phase 1: it collects promises.
@@ -48,7 +48,7 @@ enum Stage {
 /// Drives one view's successor to a decision.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Proposer {
-    stage: Stage,
+    stage: ProposalStage,
     /// The highest ballot used here or reported by a voter. The next must be higher, so that one
     /// ballot never carries two values.
     highest: Option<Ballot>,
@@ -75,36 +75,38 @@ impl Proposer {
         out: &mut Outbox,
     ) -> Option<Arc<Change>> {
         match &self.stage {
-            Stage::Idle => self.advance_idle(facts, may_propose, acceptor, plan, out),
+            ProposalStage::Idle => self.advance_idle(facts, may_propose, acceptor, plan, out),
             // We lost the right to propose during phase 1. Our ballot may already have made the
             // rightful proposer back off, so stopping now would delay the view. Continue with the
             // promises in flight, and give up only when we would have to resend.
-            Stage::AwaitingPromises { .. } if may_propose == MayPropose::No && self.is_retry_due(facts) => {
+            ProposalStage::AwaitingPromises { .. }
+                if may_propose == MayPropose::No && self.is_retry_due(facts) =>
+            {
                 self.stand_down()
             }
-            Stage::AwaitingPromises { ballot, promised } => {
+            ProposalStage::AwaitingPromises { ballot, promised } => {
                 if facts.view.is_majority(|m| promised.contains_key(m)) {
                     //= docs/protocol.md#vw-8
                     let ballot = *ballot;
                     let value = accepted_before(facts, promised);
                     self.retry_at = None;
-                    self.stage = Stage::Promised { ballot, value };
+                    self.stage = ProposalStage::Promised { ballot, value };
                     return self.advance(facts, may_propose, acceptor, plan, out);
                 }
                 self.resend(facts, out);
             }
             //= docs/protocol.md#vw-1
-            Stage::Promised { ballot, value } => {
+            ProposalStage::Promised { ballot, value } => {
                 self.propose(facts, *ballot, value.clone().map_or_else(plan, Plan::Ready), out);
             }
-            Stage::Accepting { ballot, change, accepted } => {
+            ProposalStage::Accepting { ballot, change, accepted } => {
                 //= docs/protocol.md#vw-3
                 if is_decided(facts, accepted) {
                     return Some(Arc::clone(change));
                 }
                 planted!(ValueChanges => if let Plan::Ready(other) = plan() {
                     let (ballot, accepted) = (*ballot, accepted.clone());
-                    self.stage = Stage::Accepting { ballot, change: Arc::new(other), accepted };
+                    self.stage = ProposalStage::Accepting { ballot, change: Arc::new(other), accepted };
                 });
                 self.resend(facts, out);
             }
@@ -119,7 +121,7 @@ impl Proposer {
         ballot: Ballot,
         accepted: Option<(Ballot, Change)>,
     ) {
-        if let Stage::AwaitingPromises { ballot: mine, promised } = &mut self.stage
+        if let ProposalStage::AwaitingPromises { ballot: mine, promised } = &mut self.stage
             && *mine == ballot
         {
             promised.insert(from, accepted);
@@ -128,7 +130,7 @@ impl Proposer {
 
     /// A member accepted.
     pub(crate) fn handle_accepted(&mut self, from: MemberId, ballot: Ballot) {
-        if let Stage::Accepting { ballot: mine, accepted, .. } = &mut self.stage
+        if let ProposalStage::Accepting { ballot: mine, accepted, .. } = &mut self.stage
             && *mine == ballot
         {
             accepted.insert(from);
@@ -149,7 +151,7 @@ impl Proposer {
         let Refusal::Promised(higher) = why else { return };
         self.highest = self.highest.max(Some(*higher));
         if *higher > ballot {
-            self.stage = Stage::Idle;
+            self.stage = ProposalStage::Idle;
             self.retry_at = None;
             // The proposer that is earlier in the succession retries sooner. The step grows with
             // the round, because on a slow network a ballot outlasts the first step.
@@ -167,7 +169,7 @@ impl Proposer {
 
     /// Whether nothing is under way.
     pub(crate) const fn is_idle(&self) -> bool {
-        matches!(self.stage, Stage::Idle)
+        matches!(self.stage, ProposalStage::Idle)
     }
 
     /// Returns when the proposer started trying to gather a majority.
@@ -186,18 +188,20 @@ impl Proposer {
     pub(crate) fn silent_voters(&self, view: &View) -> Vec<MemberId> {
         let ids = view.voters().map(|m| m.id);
         match &self.stage {
-            Stage::Idle | Stage::Promised { .. } => Vec::new(),
-            Stage::AwaitingPromises { promised, .. } => ids.filter(|id| !promised.contains_key(id)).collect(),
-            Stage::Accepting { accepted, .. } => ids.filter(|id| !accepted.contains(id)).collect(),
+            ProposalStage::Idle | ProposalStage::Promised { .. } => Vec::new(),
+            ProposalStage::AwaitingPromises { promised, .. } => {
+                ids.filter(|id| !promised.contains_key(id)).collect()
+            }
+            ProposalStage::Accepting { accepted, .. } => ids.filter(|id| !accepted.contains(id)).collect(),
         }
     }
 
     const fn ballot(&self) -> Option<Ballot> {
         match &self.stage {
-            Stage::Idle => None,
-            Stage::AwaitingPromises { ballot, .. }
-            | Stage::Promised { ballot, .. }
-            | Stage::Accepting { ballot, .. } => Some(*ballot),
+            ProposalStage::Idle => None,
+            ProposalStage::AwaitingPromises { ballot, .. }
+            | ProposalStage::Promised { ballot, .. }
+            | ProposalStage::Accepting { ballot, .. } => Some(*ballot),
         }
     }
 
@@ -252,7 +256,7 @@ impl Proposer {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.requested_at = facts.now;
-        self.stage = Stage::AwaitingPromises { ballot, promised: SmallMap::new() };
+        self.stage = ProposalStage::AwaitingPromises { ballot, promised: SmallMap::new() };
         self.send(facts, out);
     }
 
@@ -260,7 +264,7 @@ impl Proposer {
         self.wait_until = None;
         self.busy_since.get_or_insert(facts.now);
         self.requested_at = facts.now;
-        self.stage = Stage::Accepting { ballot, change: Arc::new(change), accepted: BTreeSet::new() };
+        self.stage = ProposalStage::Accepting { ballot, change: Arc::new(change), accepted: BTreeSet::new() };
         self.send(facts, out);
     }
 
@@ -281,13 +285,13 @@ impl Proposer {
         let (base, base_digest) = (facts.view.id(), facts.view.digest());
         let ids = facts.view.voters().map(|m| m.id);
         match &self.stage {
-            Stage::Idle | Stage::Promised { .. } => {}
-            Stage::AwaitingPromises { ballot, promised } => {
+            ProposalStage::Idle | ProposalStage::Promised { .. } => {}
+            ProposalStage::AwaitingPromises { ballot, promised } => {
                 for to in ids.filter(|id| !promised.contains_key(id)) {
                     out.frame(to, FrameBody::RequestPromise { ballot: *ballot, base, base_digest });
                 }
             }
-            Stage::Accepting { ballot, change, accepted } => {
+            ProposalStage::Accepting { ballot, change, accepted } => {
                 // Peers get updated member records as deltas against the base, where possible.
                 let short = facts.view.shorten(change);
                 for to in ids.filter(|id| !accepted.contains(id)) {
@@ -299,7 +303,7 @@ impl Proposer {
     }
 
     fn stand_down(&mut self) {
-        self.stage = Stage::Idle;
+        self.stage = ProposalStage::Idle;
         self.retry_at = None;
         self.wait_until = None;
         self.busy_since = None;

@@ -46,7 +46,7 @@ pub(crate) use guest::Guest;
 #[cfg(feature = "runtime")]
 pub(crate) use polling::discovery_request;
 pub(crate) use polling::{Channel, asked};
-pub(super) use polling::{Tag, next_nonce, seat_of, time_of};
+pub(super) use polling::{PollTag, next_nonce, seat_of, time_of};
 
 /// How long a response stays valid for joining. It is long because non-seeds poll rarely.
 const KNOWN_FOR: Duration = Duration::from_secs(5);

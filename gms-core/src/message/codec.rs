@@ -46,7 +46,7 @@ const HEARTBEAT_KIND: u8 = 0;
 /// wire. The limit must therefore be 8 times the message's size, or valid messages could fail.
 const CLAIM_FACTOR: usize = 8;
 
-type Config<const LIMIT: usize> = Configuration<LittleEndian, Varint, Limit<LIMIT>>;
+type BincodeConfig<const LIMIT: usize> = Configuration<LittleEndian, Varint, Limit<LIMIT>>;
 
 /// Why a message can't be encoded.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -255,7 +255,7 @@ fn append<T: Serialize>(
     name: &'static str,
 ) -> Result<(), EncodeError> {
     let writer = Appender { out, end: start + limit };
-    let config: Config<FRAME_BYTES_MAX> = bincode::config::standard().with_limit::<FRAME_BYTES_MAX>();
+    let config: BincodeConfig<FRAME_BYTES_MAX> = bincode::config::standard().with_limit::<FRAME_BYTES_MAX>();
     if bincode::serde::encode_into_writer(message, writer, config).is_err() {
         out.truncate(start);
         return Err(EncodeError::TooLarge { name, limit });
@@ -266,7 +266,7 @@ fn append<T: Serialize>(
 /// Decodes all of `bytes`, and encodes the result again to verify that the input was canonical.
 /// `LIMIT` is both bincode's limit and the memory budget for lists.
 fn decode_rest<T: DeserializeOwned + Serialize, const LIMIT: usize>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let config: Config<LIMIT> = bincode::config::standard().with_limit::<LIMIT>();
+    let config: BincodeConfig<LIMIT> = bincode::config::standard().with_limit::<LIMIT>();
     let (message, consumed) = decode::<T, _>(bytes, config, LIMIT)?;
     if consumed != bytes.len() {
         return Err(DecodeError::Trailing(bytes.len() - consumed));

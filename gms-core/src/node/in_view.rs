@@ -23,7 +23,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::config::Config;
-use crate::event::{ExclusionCause, Lease, MemberRow, MemberStatus, SeedRow, State, Status, StopReason};
+use crate::event::{
+    ExclusionCause, LeaseStatus, MemberRow, MemberStatus, SeedRow, State, Status, StopReason,
+};
 use crate::facts::Facts;
 use crate::health::early_warning::EarlyWarning;
 use crate::health::heartbeat::Heartbeats;
@@ -62,7 +64,7 @@ use crate::view::{Change, View, ViewId};
 
 /// Why the membership ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum End {
+pub(super) enum MembershipEnd {
     /// It stops for this reason.
     Stop(StopReason),
     /// It is out of this view.
@@ -116,7 +118,7 @@ pub(super) struct InView {
     past: Past,
     /// What this process remembers of its previous cluster, such as job schedules.
     pub(super) inherited: InheritedSnapshot,
-    end: Option<End>,
+    end: Option<MembershipEnd>,
 }
 
 impl InView {
@@ -233,7 +235,7 @@ impl InView {
     }
 
     /// Takes the reason for which the membership has ended, if it has.
-    pub(super) fn take_end(&mut self) -> Option<End> {
+    pub(super) fn take_end(&mut self) -> Option<MembershipEnd> {
         self.end.take()
     }
 
@@ -290,7 +292,7 @@ impl InView {
     }
 
     /// The right to act, if this member has it.
-    pub(super) fn lease(&self) -> Option<Lease> {
+    pub(super) fn lease(&self) -> Option<LeaseStatus> {
         if self.facts.is_members_only { None } else { self.quorum_state.lease(self.facts.now) }
     }
 
@@ -330,7 +332,7 @@ impl InView {
         let has_failed = self.trial.as_ref().is_some_and(|trial| trial.has_failed(&self.facts, &self.seeds));
         let reason = reason.or_else(|| has_failed.then_some(ExclusionCause::MajorityElsewhere));
         if let Some(cause) = reason {
-            self.end.get_or_insert_with(|| End::Excluded(self.facts.view.id(), cause));
+            self.end.get_or_insert_with(|| MembershipEnd::Excluded(self.facts.view.id(), cause));
         }
     }
 
@@ -353,7 +355,7 @@ impl InView {
     /// Does what is due. Returns whether heartbeats are to be sent now.
     pub(super) fn handle_timeout(&mut self, out: &mut Outbox) -> bool {
         if let Some(reason) = self.leaving.handle_timeout(self.facts.now, out) {
-            self.end = Some(End::Stop(reason));
+            self.end = Some(MembershipEnd::Stop(reason));
             return false;
         }
         if self.leaving.is_decided() {

@@ -23,13 +23,13 @@ use crate::member::{ClusterId, canonical};
 use crate::membership::joining::Joining;
 use crate::membership::replicas::arrival::{LastList, Newcomers};
 use crate::membership::replicas::changeover::{self, Changeover};
-use crate::membership::replicas::discovery::{Discovery, Listing, Response, Site, cluster_of};
-use crate::membership::replicas::founding::{Founding, Permission, Situation};
+use crate::membership::replicas::discovery::{Discovery, DnsListing, Response, Site, cluster_of};
+use crate::membership::replicas::founding::{FoundingProgress, Permission, Situation};
 use crate::membership::replicas::lookups::USUAL_DNS_LAG;
 use crate::membership::replicas::order::OrderRequest;
 use crate::membership::replicas::outsiders::{Fates, OutsiderLog};
 use crate::membership::replicas::report::{
-    BootstrapError, BootstrapProgress, Census, Doubts, LoopbackName, ReplicaReport, Wait,
+    BootstrapError, BootstrapProgress, Census, ClusterDoubts, LoopbackName, ReplicaReport, Wait,
 };
 use crate::membership::replicas::reunion::offers::Offer;
 use crate::membership::replicas::reunion::{Reunions, obstacle};
@@ -37,7 +37,7 @@ use crate::membership::replicas::{ReplicaSetup, ReplicaStep, unattended};
 use crate::membership::seed_table::{Channel, SeedTable};
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody};
 use crate::model::token::Token;
-use crate::seeds::personal::{Mode, Origin};
+use crate::seeds::personal::{ListOrigin, Mode};
 use crate::seeds::{AnyOf, SeedList, SeedName};
 use crate::snapshot::Snapshot;
 use crate::snapshot::durable::Storage;
@@ -57,7 +57,7 @@ pub(crate) struct Replica {
     setup: ReplicaSetup,
     pub(crate) discovery: Discovery,
     changeover: Changeover,
-    founding: Founding,
+    founding: FoundingProgress,
     reunions: Reunions,
     site: Site,
     /// The voters of this process's last cluster, until it is in the next.
@@ -87,7 +87,7 @@ impl Replica {
             setup,
             discovery: Discovery::new(own),
             changeover: Changeover::new(timing),
-            founding: Founding::default(),
+            founding: FoundingProgress::default(),
             reunions: Reunions::default(),
             site: Site::default(),
             former_voters: None,
@@ -139,7 +139,10 @@ impl Replica {
         Census {
             hosts: AnyOf::new(&self.setup.hosts),
             answering: self.discovery.responses().map(|(addr, _)| addr).collect(),
-            doubts: Doubts { silent: self.discovery.unanswered(), is_unlisted: !self.discovery.leads_here() },
+            doubts: ClusterDoubts {
+                silent: self.discovery.unanswered(),
+                is_unlisted: !self.discovery.leads_here(),
+            },
         }
     }
 
@@ -164,7 +167,7 @@ impl Replica {
     fn choose_cluster(&mut self, now: Timestamp, Joining { joiner, .. }: &mut Joining) {
         let mut chosen = std::mem::take(&mut joiner.seeds.chosen);
         let own = self.pending.as_ref().unwrap_or_else(|| joiner.seeds.list());
-        if own.origin() == Origin::Call {
+        if own.origin() == ListOrigin::Call {
             self.site.give_up();
         }
         self.site.wait(now, joiner.timing.member_timeout, self.setup.reunite, &self.discovery);
@@ -190,7 +193,7 @@ impl Replica {
     ///
     /// There are two ways to start one. If most voters of the stored list are back, they *resume* by
     /// the ordinary bootstrap. Otherwise one replica spreads a *call*, a list that outdates all others,
-    /// and then *founds* a cluster as its only voter. [`Founding`] decides, and this function acts.
+    /// and then *founds* a cluster as its only voter. [`FoundingProgress`] decides, and this function acts.
     fn advance_joining(&mut self, now: Timestamp, joining: &mut Joining, rng: &mut Rng, out: &mut Outbox) {
         self.choose_cluster(now, joining);
         let joiner = &mut joining.joiner;
@@ -308,7 +311,8 @@ impl Replica {
             // Our own cluster works, and we are fetching its view.
             None
         } else if permission == Permission::Call
-            || newer.is_some_and(|info| matches!(info.seeds.origin(), Origin::Call | Origin::Recovery))
+            || newer
+                .is_some_and(|info| matches!(info.seeds.origin(), ListOrigin::Call | ListOrigin::Recovery))
         {
             Some(ExclusionCause::Recovered)
         } else {
@@ -346,7 +350,7 @@ impl Node {
         replica.site.inherit(self.last_snapshot.as_ref().and_then(|it| Some(it.last_lease?.cluster)));
         // A cluster that has decided its end has nothing left to offer.
         if replica.former_voters.is_none() && replica.last_call.is_none() {
-            replica.former_voters = stored.clone().filter(|list| list.origin() == Origin::Cluster);
+            replica.former_voters = stored.clone().filter(|list| list.origin() == ListOrigin::Cluster);
         }
         // The list counts once it is stored again: the last process may have died before its sync.
         replica.pending = replica.last_call.take().or(stored).filter(SeedList::has_personal_seat);
@@ -462,7 +466,7 @@ impl Node {
     }
 
     /// Handles newly resolved addresses of `--join any:`.
-    pub(crate) fn handle_listing(&mut self, now: Timestamp, listing: Listing) {
+    pub(crate) fn handle_listing(&mut self, now: Timestamp, listing: DnsListing) {
         self.start_step(now);
         let Some(replica) = &mut self.replica else { return };
         let is_complete = listing.is_complete();
@@ -490,7 +494,7 @@ impl Node {
     pub(crate) fn use_pending_list(&mut self, now: Timestamp) {
         let (Some(replica), Phase::Joining(joining)) = (&mut self.replica, &mut self.phase) else { return };
         let Some(list) = replica.pending.take() else { return };
-        if list.origin() == Origin::Call {
+        if list.origin() == ListOrigin::Call {
             self.last_snapshot.iter_mut().for_each(Snapshot::forget_list);
         }
         joining.adopt(now, &list);

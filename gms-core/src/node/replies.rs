@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::outsider::Reply;
+use crate::diagnosis::outsider::JoinReply;
 use crate::io::Input;
 use crate::member::canonical;
 use crate::message::{Datagram, DatagramBody, Frame, FrameBody};
@@ -27,7 +27,7 @@ impl Node {
     }
 
     /// Returns each address of `--join`, and who answers there.
-    pub(crate) fn replies(&self, now: Timestamp) -> Vec<(SocketAddr, Reply<'_>)> {
+    pub(crate) fn replies(&self, now: Timestamp) -> Vec<(SocketAddr, JoinReply<'_>)> {
         let table = match &self.phase {
             Phase::Joining(joining) => &joining.joiner.seeds,
             Phase::InView(member) => &member.seeds,
@@ -39,10 +39,10 @@ impl Node {
         let discovery = &replica.discovery;
         let misfits = discovery.misfits();
         let reply = |addr: &SocketAddr| match discovery.response_at(addr) {
-            _ if discovery.is_own(addr) => Reply::ThisProcess,
-            _ if misfits.iter().any(|(at, _)| at == addr) => Reply::Misfit,
-            Some(response) => Reply::Peer(&response.info),
-            None => Reply::Nobody,
+            _ if discovery.is_own(addr) => JoinReply::ThisProcess,
+            _ if misfits.iter().any(|(at, _)| at == addr) => JoinReply::Misfit,
+            Some(response) => JoinReply::Peer(&response.info),
+            None => JoinReply::Nobody,
         };
         discovery.listed().iter().map(|addr| (*addr, reply(addr))).collect()
     }

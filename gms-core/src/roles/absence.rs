@@ -19,7 +19,7 @@ use crate::member::{Member, MemberId};
 use crate::message::DatagramBody;
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
-use crate::view::roles::table::Role;
+use crate::view::roles::table::RoleRow;
 
 /// The absence reports that this member has sent and received.
 #[derive(Debug, Default)]
@@ -92,7 +92,8 @@ impl Absences {
             if self.outdated.insert(owner, record.version) != Some(record.version) {
                 self.stuck.retain(|(id, _)| *id != owner);
             }
-            if role.as_ref().is_none_or(|role| facts.view.role(role).and_then(Role::member) == Some(owner)) {
+            if role.as_ref().is_none_or(|role| facts.view.role(role).and_then(RoleRow::member) == Some(owner))
+            {
                 self.stuck.insert((owner, role));
             }
         } else if facts.view.is_voter(&from) {

@@ -24,11 +24,11 @@ use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::roles::requests::RequestTable;
-use crate::view::roles::table::{Move, Owner, Role, RoleChange, shard_count};
+use crate::view::roles::table::{Move, Owner, RoleChange, RoleRow, shard_count};
 use crate::view::{Change, ViewId};
 
 use super::absence::is_heard;
-use super::loads::{Held, Loads, even_out};
+use super::loads::{HeldRole, Loads, even_out};
 use super::ranking::{Merit, Ranking};
 use super::spread::{Spread, Spreading};
 use super::stopped::has_stopped;
@@ -80,11 +80,11 @@ struct Draft<'n> {
     changes: BTreeMap<&'n str, RoleChange>,
     loads: Loads<'n>,
     /// The shards that keep their owner, by group.
-    shards: SmallMap<&'n str, Vec<Held<'n>>>,
+    shards: SmallMap<&'n str, Vec<HeldRole<'n>>>,
     /// The groups that have a blocked shard.
     blocked_groups: BTreeSet<&'n str>,
     /// The scheduled jobs that keep their owner.
-    scheduled: Vec<Held<'n>>,
+    scheduled: Vec<HeldRole<'n>>,
 }
 
 /// Assigns all roles for `change`. `moves` are the handovers that operators have requested.
@@ -168,8 +168,9 @@ pub(crate) fn has_idle_role(
     let mut names = facts.view.each_role().map(|role| &role.name).chain(&new);
     // Also count owners that the caller judges unable to work (`condemned`), as too few voters
     // may be left to report their absence.
-    let is_orphan =
-        |name| facts.view.role(name).and_then(Role::member).is_some_and(|owner| condemned.contains(&owner));
+    let is_orphan = |name| {
+        facts.view.role(name).and_then(RoleRow::member).is_some_and(|owner| condemned.contains(&owner))
+    };
     let is_idle = |name| next.fate(name) != Fate::Stays || is_orphan(name);
     names.any(|name| is_idle(name) && next.records.iter().any(|m| next.would_take(m, name)))
 }
@@ -228,7 +229,7 @@ impl<'a> Assigner<'a> {
                         draft.changes.insert(name, RoleChange::to(name, to));
                     }
                     draft.loads.add(name, to.unwrap_or(owner));
-                    let kept = Held { role: name, owner, since: role.since, to };
+                    let kept = HeldRole { role: name, owner, since: role.since, to };
                     draft.scheduled.extend(self.rankings.get(name).and_then(|it| it.schedule).map(|_| kept));
                     if let Some(group) = group {
                         draft.shards.entry(group).or_default().push(kept);
@@ -350,7 +351,7 @@ impl<'a> Assigner<'a> {
 
     /// Returns the target of the role's planned handover, if that member would still take it.
     //= docs/protocol.md#ro-8
-    fn successor(&self, role: &Role, moves: &[Move]) -> Option<MemberId> {
+    fn successor(&self, role: &RoleRow, moves: &[Move]) -> Option<MemberId> {
         let requested = moves.iter().find(|wanted| wanted.role == role.name).map(|wanted| wanted.to);
         requested.or(role.to).filter(|to| {
             self.facts.view.member_after(self.change, to).is_some_and(|m| self.suits(m, &role.name))
@@ -374,7 +375,7 @@ impl<'a> Assigner<'a> {
     //= docs/protocol.md#ro-9
     fn choose(&self, loads: &Loads<'_>, moves: &[Move], name: &str) -> Option<MemberId> {
         let role = self.facts.view.role(name);
-        let last = role.and_then(Role::member).or_else(|| Some(self.tracker.deposed(name)?.0));
+        let last = role.and_then(RoleRow::member).or_else(|| Some(self.tracker.deposed(name)?.0));
         let candidates = || self.records.iter().filter(|m| self.suits(m, name) && self.is_able(m));
         let chosen = role.and_then(|role| self.successor(role, moves));
         if let Some(chosen) = chosen.filter(|chosen| candidates().any(|m| m.id == *chosen)) {
@@ -431,7 +432,7 @@ impl<'a> Assigner<'a> {
         line.is_some_and(|line| stale().contains(&(line.crontab, line.version)))
     }
 
-    fn spread<'j>(&self, jobs: &[Held<'j>]) -> Spreading<'j> {
+    fn spread<'j>(&self, jobs: &[HeldRole<'j>]) -> Spreading<'j> {
         let Self { facts, requests, tracker, .. } = *self;
         Spread { facts, records: &self.records, requests }.moves(jobs, |member, role| {
             let owner = facts.view.owner_record(role);

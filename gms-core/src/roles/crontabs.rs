@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use crate::facts::Facts;
 use crate::member::Member;
 use crate::model::roles::crontab::{
-    CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, Listing, Origin,
+    CRONTAB_PREFIX, CrontabReport, Files, Hold, HostSet, Hosts, LineOrigin, Listing,
 };
 use crate::model::roles::job::{Class, JobRecord, Order};
 use crate::model::small_map::SmallMap;
@@ -43,7 +43,7 @@ const HIDDEN_KEPT: usize = 256;
 const HIDDEN_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A candidate's host and report. One that does not come from `gms cron` has none.
-type Offer<'a> = Option<(u16, &'a CrontabReport)>;
+type CrontabOffer<'a> = Option<(u16, &'a CrontabReport)>;
 
 /// One crontab as of the next view.
 #[derive(Default)]
@@ -68,7 +68,7 @@ struct Reconciler<'a> {
     token: Token,
     /// By the hash of their role's name.
     crontabs: SmallMap<u32, Crontab<'a>>,
-    requested: SmallMap<&'a str, Vec<Offer<'a>>>,
+    requested: SmallMap<&'a str, Vec<CrontabOffer<'a>>>,
     changes: SmallMap<String, Option<(Class, JobRecord)>>,
 }
 
@@ -121,12 +121,16 @@ fn host(record: &Member, role: &str, report: &CrontabReport) -> u16 {
     checksum as u16
 }
 
-fn offers<'a>(record: &'a Member, requests: &'a RequestTable, role: &str) -> impl Iterator<Item = Offer<'a>> {
+fn offers<'a>(
+    record: &'a Member,
+    requests: &'a RequestTable,
+    role: &str,
+) -> impl Iterator<Item = CrontabOffer<'a>> {
     let all = record.job_index(role).map_or_default(|index| requests.of(&record.id).candidates(index));
     all.iter().map(move |it| it.report.crontab.as_deref().map(|report| (host(record, role, report), report)))
 }
 
-fn lines<'a>(offers: &'a [Offer<'_>]) -> impl Iterator<Item = (u16, Origin)> + 'a {
+fn lines<'a>(offers: &'a [CrontabOffer<'_>]) -> impl Iterator<Item = (u16, LineOrigin)> + 'a {
     offers.iter().flatten().filter_map(|(host, report)| Some((*host, report.origin()?)))
 }
 
@@ -143,7 +147,7 @@ impl<'a> Reconciler<'a> {
             .map_or_else(old, |state| state.as_ref().map(|(class, job_record)| (*class, job_record)))
     }
 
-    fn offers(&self, role: &str) -> &[Offer<'a>] {
+    fn offers(&self, role: &str) -> &[CrontabOffer<'a>] {
         self.requested.get(role).map_or_default(Vec::as_slice)
     }
 
@@ -162,7 +166,7 @@ impl<'a> Reconciler<'a> {
                 // Equal versions have equal jobs, so the line of any host will do. That matters,
                 // because a member with many jobs lists only two candidates for each.
                 let is_its =
-                    |it: Origin| (it.crontab, it.version) == (*id, version) && files.is_valid(it.file);
+                    |it: LineOrigin| (it.crontab, it.version) == (*id, version) && files.is_valid(it.file);
                 let count = self.requested.values().filter(|all| lines(all).any(|it| is_its(it.1))).count();
                 let is_whole = count == files.jobs as usize;
                 crontab.copies.push(LiveCopy { host, version, files, is_whole });
@@ -247,8 +251,8 @@ impl<'a> Reconciler<'a> {
             offers = &last;
         }
         let known = job_record.listing.map(|it| it.origin).or(job_record.origin);
-        let distance = |it: &Origin| known.map(|known| (known.crontab != it.crontab, known != *it));
-        let crontab = |origin: &Origin| self.crontabs.get(&origin.crontab);
+        let distance = |it: &LineOrigin| known.map(|known| (known.crontab != it.crontab, known != *it));
+        let crontab = |origin: &LineOrigin| self.crontabs.get(&origin.crontab);
         let origin = lines(offers).map(|(_, origin)| origin).min_by_key(distance);
         let origin = origin.or_else(|| offers.is_empty().then_some(known)?)?;
         let none = Hosts::default();
@@ -259,8 +263,9 @@ impl<'a> Reconciler<'a> {
         // A snapshot of 0.1.4 has the same facts by version.
         let version = job_record.origin.map(|it| it.version);
         let had_it = |id| hosts.old_hosts.iter().any(|old| (old.0, Some(old.1)) == (id, version));
-        let is_stale =
-            |(_, line): (u16, Origin)| hosts.old_versions.0.iter().any(|old| old.0 == line.version && old.2);
+        let is_stale = |(_, line): (u16, LineOrigin)| {
+            hosts.old_versions.0.iter().any(|old| old.0 == line.version && old.2)
+        };
         let was_dropped = view.remembered_job(role).is_none() && lines(offers).all(is_stale);
         let hold = if was_dropped { Hold::Held } else { Hold::Free };
         let has_it = |id| lines(offers).any(|(host, line)| (host, line.crontab) == (id, origin.crontab));
@@ -272,8 +277,8 @@ impl<'a> Reconciler<'a> {
 
     /// Counts the live copies. Returns whether hosts have dropped the job, and whether hosts without it
     /// have replaced all that had it. Its last turn ended at `since_ms`.
-    fn count(&self, listing: &mut Listing, offers: &[Offer<'_>], since_ms: u64) -> (bool, bool) {
-        let Origin { crontab: id, file, .. } = listing.origin;
+    fn count(&self, listing: &mut Listing, offers: &[CrontabOffer<'_>], since_ms: u64) -> (bool, bool) {
+        let LineOrigin { crontab: id, file, .. } = listing.origin;
         // A crontab decides nothing for the candidates outside it.
         let is_own = offers.iter().all(|it| it.is_some_and(|(_, report)| report.crontab == id));
         let Some(Crontab { hosts, copies, .. }) = self.crontabs.get(&id) else {

@@ -70,7 +70,7 @@ pub struct Failover<'a> {
 /// Where a candidate runs. It depends on its member, and a client also depends on the host in its
 /// label.
 #[derive(Clone, Copy)]
-struct Site<'a> {
+struct CandidateSite<'a> {
     member: &'a Member,
     host: &'a str,
 }
@@ -164,8 +164,9 @@ impl<'a> Failover<'a> {
         };
         let (left, gone): (Vec<_>, Vec<_>) = self.voters(view).map(|(_, voter)| voter).partition(stays);
         // A candidate that lacks one of the remaining seeds may depend on the vote that is lost.
-        let falls =
-            |site: Site<'_>| host.carries(site) || !gone.is_empty() && self.is_cut_off(site.member, &left);
+        let falls = |site: CandidateSite<'_>| {
+            host.carries(site) || !gone.is_empty() && self.is_cut_off(site.member, &left)
+        };
         let lost = self.majorities(view).find(|(_, seeds)| is_lost(seeds)).map(|(majority, _)| majority);
         let mut outage = Outage { lost, has_member: host.member.is_some(), ..Outage::default() };
         outage.members.extend(view.records().filter(|it| host.runs(it)).map(|it| it.id));
@@ -177,7 +178,8 @@ impl<'a> Failover<'a> {
             });
             // The job loses a candidate, and has no other usable one. The lost candidate need not be
             // usable: if its host is drained for maintenance, the job waits for it.
-            let is_useless = |site: Site<'_>| host.carries(site) || self.is_cut_off(site.member, &left);
+            let is_useless =
+                |site: CandidateSite<'_>| host.carries(site) || self.is_cut_off(site.member, &left);
             let lacks_host =
                 self.fit(view, &job).all(is_useless) && sites(view, &job).any(|(site, _)| falls(site));
             if lacks_majority || lacks_host {
@@ -239,12 +241,12 @@ impl<'a> Failover<'a> {
     }
 
     /// The candidates that could run a job now.
-    fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = Site<'a>> {
+    fn fit(&self, view: &'a View, role: &str) -> impl Iterator<Item = CandidateSite<'a>> {
         let count = view.group_of(role).and_then(|group| view.shard_count(group));
         // A shard is one of `count` numbered roles in a group. It never has a schedule, so skip the
         // lookup, which would scan all members for each of thousands of shards.
         let schedule = if count.is_some() { None } else { view.schedule_in_force(role) };
-        let is_fit = move |(site, candidacy): &(Site<'_>, &Candidacy)| {
+        let is_fit = move |(site, candidacy): &(CandidateSite<'_>, &Candidacy)| {
             // `suits`: the member requests the role, is not drained, and agrees on the shard count.
             site.member.suits(role, count)
                 && !self.doubted.contains(&site.member.id)
@@ -266,7 +268,7 @@ impl<'a> NamedHost<'a> {
     }
 
     /// Whether the candidate depends on this host, because it or its member runs there.
-    fn carries(self, site: Site<'_>) -> bool {
+    fn carries(self, site: CandidateSite<'_>) -> bool {
         site.host == self.name || self.runs(site.member)
     }
 }
@@ -301,17 +303,17 @@ impl View {
     }
 }
 
-impl Site<'_> {
+impl CandidateSite<'_> {
     /// Whether both candidates run on one host. Equal host names suffice even if the members
     /// differ, because a client that reconnects to another member is briefly listed at both.
-    fn is_on_same_host(self, other: Site<'_>) -> bool {
-        let is_local = |site: Site<'_>| site.host == site.member.name;
+    fn is_on_same_host(self, other: CandidateSite<'_>) -> bool {
+        let is_local = |site: CandidateSite<'_>| site.host == site.member.name;
         self.host == other.host || is_local(self) && is_local(other) && share_host(self.member, other.member)
     }
 }
 
 /// Returns all candidates for a job, and where they run.
-fn sites<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (Site<'a>, &'a Candidacy)> {
+fn sites<'a>(view: &'a View, role: &str) -> impl Iterator<Item = (CandidateSite<'a>, &'a Candidacy)> {
     sites_among(view.records_having(Having::Roles), view.requests(), role)
 }
 
@@ -329,20 +331,20 @@ fn sites_among<'a>(
     members: impl Iterator<Item = &'a Member>,
     requests: &'a RequestTable,
     role: &str,
-) -> impl Iterator<Item = (Site<'a>, &'a Candidacy)> {
+) -> impl Iterator<Item = (CandidateSite<'a>, &'a Candidacy)> {
     // `cover` finds the index of the one for `role`.
     let role_requests = members.filter_map(move |member| Some((member, member.cover(role)?.0)));
     role_requests.filter(|(member, request)| !member.kind_at(*request).is_lock).flat_map(
         move |(member, request)| {
             requests.of(&member.id).candidates(request).iter().map(move |candidacy| {
                 let label = if is_on_loopback(member) { None } else { candidacy.label.as_deref() };
-                (Site { member, host: label.unwrap_or(&member.name) }, candidacy)
+                (CandidateSite { member, host: label.unwrap_or(&member.name) }, candidacy)
             })
         },
     )
 }
 
-fn owner<'a>(view: &'a View, role: &str) -> Option<Site<'a>> {
+fn owner<'a>(view: &'a View, role: &str) -> Option<CandidateSite<'a>> {
     let id = view.owner_record(role)?.id;
     sites(view, role).map(|(site, _)| site).find(|site| site.member.id == id)
 }

@@ -38,7 +38,7 @@ pub(super) struct Loads<'a> {
 
 /// A role that keeps its owner in the next view. `to` is the target of a planned handover.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Held<'a> {
+pub(super) struct HeldRole<'a> {
     pub(super) role: &'a str,
     pub(super) owner: MemberId,
     pub(super) since: ViewId,
@@ -88,7 +88,7 @@ impl<'a> Loads<'a> {
     }
 }
 
-pub(super) fn count_by_owner(held: &[Held<'_>]) -> SmallMap<MemberId, usize> {
+pub(super) fn count_by_owner(held: &[HeldRole<'_>]) -> SmallMap<MemberId, usize> {
     let mut counts = SmallMap::<MemberId, usize>::new();
     for role in held {
         *counts.entry(role.owner).or_default() += 1;
@@ -101,10 +101,10 @@ pub(super) fn count_by_owner(held: &[Held<'_>]) -> SmallMap<MemberId, usize> {
 pub(super) fn even_out<'a>(
     group: &'a str,
     candidates: &[&Member],
-    held: &[Held<'a>],
+    held: &[HeldRole<'a>],
     loads: &mut Loads<'a>,
 ) -> Vec<(&'a str, RoleChange)> {
-    let mut by_owner: SmallMap<MemberId, Vec<&Held<'a>>> = SmallMap::new();
+    let mut by_owner: SmallMap<MemberId, Vec<&HeldRole<'a>>> = SmallMap::new();
     let owned = count_by_owner(held);
     let batch = |member: &Member| moves_max(owned.get(&member.id).copied().unwrap_or(0));
     let mut room: SmallMap<MemberId, usize> = candidates.iter().map(|m| (m.id, batch(m))).collect();

@@ -15,7 +15,7 @@ use crate::model::roles::job::{JobRecord, Outcome, Progress, Run};
 use crate::model::roles::request::{RequestDetails, shard_of};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
-use crate::view::roles::table::Role;
+use crate::view::roles::table::RoleRow;
 use crate::view::{Having, View};
 
 /// A one-word summary of a job's condition.
@@ -176,7 +176,12 @@ impl View {
         }
     }
 
-    fn state_at_owner(&self, role: &Role, own: Option<&Candidacy>, progress: Option<Progress>) -> JobState {
+    fn state_at_owner(
+        &self,
+        role: &RoleRow,
+        own: Option<&Candidacy>,
+        progress: Option<Progress>,
+    ) -> JobState {
         match progress.map(|progress| progress.running) {
             _ if own.is_some_and(|it| it.report.stopped) => JobState::Suspended,
             Some(Some(run)) if run.turn == self.turn_token(role) => JobState::Running,

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use crate::model::roles::job::{Action, Entry, Notice, Outcome, Progress, Retry, Run};
+use crate::model::roles::job::{Entry, EntryAction, Notice, Outcome, Progress, Retry, Run};
 use crate::model::token::Token;
 
 /// Most consecutive missed slots that are counted. A job that runs every second misses millions in
@@ -34,7 +34,7 @@ pub struct Planner {
     /// The newest progress seen. Responses to a client can arrive out of order.
     progress: Progress,
     /// The action proposed for `progress.version`.
-    proposed: Option<Action>,
+    proposed: Option<EntryAction>,
     /// Whether `step` has already returned the run that `progress.version` grants.
     has_started: bool,
     /// Whether the owner wants to end its turn, and so proposes no further run.
@@ -46,7 +46,7 @@ pub struct Planner {
     /// not deliver notices.
     noticed: Option<u32>,
     /// The skip that was proposed during a run, with the time that the schedule had reached then.
-    skip: Option<(u64, Action)>,
+    skip: Option<(u64, EntryAction)>,
     /// How long the last attempt took, if the owner measures that.
     took_ms: Option<u32>,
 }
@@ -167,7 +167,7 @@ impl Planner {
         // Tell the cluster which notices were delivered, or the next owner would repeat them. Every
         // entry carries that number, so announcing the same next slot again serves as a receipt.
         let has_noticed = self.progress.notices[0].is_some_and(|notice| Some(notice.number) <= self.noticed);
-        let receipt = has_noticed.then_some(Action::Announce(self.progress.next_ms));
+        let receipt = has_noticed.then_some(EntryAction::Announce(self.progress.next_ms));
         if self.winds_down {
             self.proposed = receipt;
             return self.entry().map_or(Step::Done, Step::Propose);
@@ -220,7 +220,7 @@ impl Planner {
             _ => {
                 let lost_after = |time| slot_after(time).filter(|slot| lost_at(*slot) <= now_ms);
                 let (slot_ms, missed) = newest_due(first, now_ms, lost_after);
-                Action::Skip { slot_ms, missed, next_ms: slot_after(slot_ms) }
+                EntryAction::Skip { slot_ms, missed, next_ms: slot_after(slot_ms) }
             }
         };
         self.skip = Some((reached_ms, action));
@@ -241,9 +241,9 @@ impl Planner {
         self.proposed = Some(if has_failed && run.failures < retries {
             let delay =
                 first_delay.saturating_mul(1 << run.failures.min(32)).min(DELAY_MAX_MS.max(first_delay));
-            Action::Retry(Retry::after(delay, outcome))
+            EntryAction::Retry(Retry::after(delay, outcome))
         } else {
-            Action::End(outcome)
+            EntryAction::End(outcome)
         });
         self.entry()
     }
@@ -251,7 +251,7 @@ impl Planner {
     /// Reports that the owner stopped the run on purpose, for example to hand the job over. The
     /// attempt does not count towards the limit. Send the entry, and give the turn up.
     pub fn stop(&mut self) -> Option<Entry> {
-        self.proposed = Some(self.has_started.then_some(Action::Stop)?);
+        self.proposed = Some(self.has_started.then_some(EntryAction::Stop)?);
         self.entry()
     }
 
@@ -265,7 +265,7 @@ impl Planner {
         self.proposed.map(|action| self.entry_for(action))
     }
 
-    fn entry_for(&self, action: Action) -> Entry {
+    fn entry_for(&self, action: EntryAction) -> Entry {
         // An owner that delivers no notices confirms them all, which empties the queue.
         let newest =
             self.progress.notices.iter().flatten().next_back().map_or_default(|notice| notice.number);
@@ -277,11 +277,11 @@ impl Planner {
     /// Picks the next action: a due slot, a retry, a manual run, or else an announcement of the
     /// next slot.
     //= docs/protocol.md#sc-4
-    fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<Action> {
+    fn plan(&self, now_ms: u64, slot_after: impl Fn(u64) -> Option<u64>) -> Option<EntryAction> {
         let progress = &self.progress;
         if progress.is_stopping() {
             // An operator has stopped the open run, so close it without another attempt.
-            return Some(Action::End(Outcome::Interrupted));
+            return Some(EntryAction::End(Outcome::Interrupted));
         }
         let is_late = |slot_ms| now_ms.saturating_sub(slot_ms) > self.start_within_ms;
         // Continue after the last run's slot (`through_ms`), or after the schedule's start
@@ -290,11 +290,11 @@ impl Planner {
         if let Some(first) = next_ms.filter(|slot| *slot <= now_ms && progress.paused_ms.is_none()) {
             let (slot_ms, missed) = newest_due(first, now_ms, &slot_after);
             let next_ms = slot_after(slot_ms);
-            planted!(LateSlotsStart => return Some(Action::Start { slot_ms, missed, next_ms }));
+            planted!(LateSlotsStart => return Some(EntryAction::Start { slot_ms, missed, next_ms }));
             return Some(if is_late(slot_ms) {
-                Action::Skip { slot_ms, missed, next_ms }
+                EntryAction::Skip { slot_ms, missed, next_ms }
             } else {
-                Action::Start { slot_ms, missed, next_ms }
+                EntryAction::Start { slot_ms, missed, next_ms }
             });
         }
         let due_retry = if self.next_attempt_ms() <= Some(now_ms) { self.open_run() } else { None };
@@ -304,13 +304,15 @@ impl Planner {
                 if run.attempt.saturating_sub(run.failures.saturating_add(run.stops))
                     >= self.attempts.max(1) =>
             {
-                Some(Action::End(Outcome::Interrupted))
+                Some(EntryAction::End(Outcome::Interrupted))
             }
-            Some(run) if !run.is_manual && is_late(run.slot_ms) => Some(Action::End(Outcome::Interrupted)),
-            Some(Run { slot_ms, missed, .. }) => Some(Action::Start { slot_ms, missed, next_ms }),
+            Some(run) if !run.is_manual && is_late(run.slot_ms) => {
+                Some(EntryAction::End(Outcome::Interrupted))
+            }
+            Some(Run { slot_ms, missed, .. }) => Some(EntryAction::Start { slot_ms, missed, next_ms }),
             None => match self.manual_slot().filter(|slot| *slot <= now_ms) {
-                Some(slot_ms) => Some(Action::Manual { slot_ms }),
-                None => (next_ms != progress.next_ms).then_some(Action::Announce(next_ms)),
+                Some(slot_ms) => Some(EntryAction::Manual { slot_ms }),
+                None => (next_ms != progress.next_ms).then_some(EntryAction::Announce(next_ms)),
             },
         }
     }

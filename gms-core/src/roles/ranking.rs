@@ -21,7 +21,7 @@ use crate::model::roles::scope::Scope;
 use crate::model::small_map::SmallMap;
 use crate::view::View;
 use crate::view::roles::requests::RequestTable;
-use crate::view::roles::table::Role;
+use crate::view::roles::table::RoleRow;
 
 /// For this many member timeouts, unfit candidates keep their schedule in force on a role without
 /// an owner.
@@ -79,7 +79,7 @@ impl<'a> Ranking<'a> {
             drained.extend(record.drains.then_some(record.id));
             wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
         }
-        let owner = view.role(role).and_then(Role::member);
+        let owner = view.role(role).and_then(RoleRow::member);
         let is_counted = remembered.is_some_and(Option::is_some);
         let fits = is_counted
             || candidates.iter().all(|(_, candidacy)| candidacy.schedule.is_none())

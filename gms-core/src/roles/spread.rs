@@ -19,7 +19,7 @@ use crate::view::Having;
 use crate::view::roles::requests::RequestTable;
 
 use super::keys::key_hash;
-use super::loads::{Held, count_by_owner, moves_max};
+use super::loads::{HeldRole, count_by_owner, moves_max};
 
 /// For this many member timeouts, a job stays with a new owner, and a new host gets no job by
 /// balancing.
@@ -102,7 +102,7 @@ impl Spread<'_> {
     //= docs/protocol.md#sc-22
     pub(super) fn moves<'j>(
         &self,
-        jobs: &[Held<'j>],
+        jobs: &[HeldRole<'j>],
         may_take: impl Fn(&Member, &str) -> bool,
     ) -> Spreading<'j> {
         let mut spreading = Spreading::default();
@@ -174,17 +174,17 @@ impl Spread<'_> {
     }
 
     /// Returns the candidate that has the job now. The owning member lists it first.
-    fn holder(&self, job: &Held<'_>) -> Option<(HostKey, &Candidacy)> {
+    fn holder(&self, job: &HeldRole<'_>) -> Option<(HostKey, &Candidacy)> {
         self.candidate(job, self.record(job.owner)?, 0)
     }
 
     /// Returns the candidate that gets the job if it moves to this member. At the owner that is the
     /// second client, because the first goes to the end of the queue.
-    fn successor(&self, job: &Held<'_>, record: &Member) -> Option<(HostKey, &Candidacy)> {
+    fn successor(&self, job: &HeldRole<'_>, record: &Member) -> Option<(HostKey, &Candidacy)> {
         self.candidate(job, record, usize::from(record.id == job.owner))
     }
 
-    fn candidate(&self, job: &Held<'_>, record: &Member, nth: usize) -> Option<(HostKey, &Candidacy)> {
+    fn candidate(&self, job: &HeldRole<'_>, record: &Member, nth: usize) -> Option<(HostKey, &Candidacy)> {
         let candidacy = self.requests.of(&record.id).candidates(record.job_index(job.role)?).get(nth)?;
         let host = candidacy
             .report

@@ -73,14 +73,14 @@ impl Fixture {
     }
 
     pub(crate) fn owner(&self, role: &str) -> MemberId {
-        self.facts.view.role(role).and_then(Role::member).unwrap()
+        self.facts.view.role(role).and_then(RoleRow::member).unwrap()
     }
 
     /// How many roles each member owns.
     pub(crate) fn shares(&self) -> BTreeMap<MemberId, usize> {
         let mut shares: BTreeMap<MemberId, usize> =
             self.facts.view.members().iter().map(|m| (m.member.id, 0)).collect();
-        for owner in self.facts.view.roles().iter().filter_map(Role::member) {
+        for owner in self.facts.view.roles().iter().filter_map(RoleRow::member) {
             *shares.get_mut(&owner).unwrap() += 1;
         }
         shares

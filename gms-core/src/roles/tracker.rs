@@ -22,7 +22,7 @@ use crate::model::roles::secret::{StoppedTurn, TurnKey};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::time::Timestamp;
-use crate::view::roles::table::{Owner, Role};
+use crate::view::roles::table::{Owner, RoleRow};
 use crate::view::{Change, Digest, View, ViewId};
 
 use super::absence::{Absences, is_heard};
@@ -81,7 +81,7 @@ struct LastTurn {
 }
 
 impl LastTurn {
-    fn of(view: &View, role: &Role) -> Option<Self> {
+    fn of(view: &View, role: &RoleRow) -> Option<Self> {
         let owner = role.member()?;
         Some(Self {
             owner,
@@ -329,7 +329,7 @@ impl RoleTracker {
 
     /// Whether the owner of `role` can't be working on it.
     //= docs/protocol.md#ro-7
-    pub(super) fn is_absent(&self, facts: &Facts, owner: &Member, role: &Role) -> bool {
+    pub(super) fn is_absent(&self, facts: &Facts, owner: &Member, role: &RoleRow) -> bool {
         let since = role.since;
         let has_lapsed = self.lapsed.get(&owner.id).is_some_and(|view| since <= *view);
         let is_behind = facts.contacts.get(&owner.id).is_some_and(|record| {
@@ -363,7 +363,7 @@ fn time_to_follow(facts: &Facts) -> Duration {
 }
 
 /// Whether time alone can't change anything about `role` soon.
-fn is_calm(facts: &Facts, role: &Role) -> bool {
+fn is_calm(facts: &Facts, role: &RoleRow) -> bool {
     let Some(owner) = role.member() else { return role.owner == Owner::Free };
     let knows = facts.contacts.get(&owner).is_some_and(|record| record.newest_view() >= role.since);
     facts.is_me(&owner) || knows && is_heard(facts, &owner, facts.timing().member_timeout)

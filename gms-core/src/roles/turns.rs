@@ -18,12 +18,12 @@ mod record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::event::{Event, Lease};
+use crate::event::{Event, LeaseStatus};
 use crate::member::{Member, MemberId};
 use crate::model::roles::candidacy::{Candidacy, Report};
 use crate::model::roles::job::{Cause, Entry, JobUpdate, Order, Progress};
 use crate::model::roles::options::RoleOptions;
-use crate::model::roles::request::{Kind, shard_names, shard_of};
+use crate::model::roles::request::{RequestKind, shard_names, shard_of};
 use crate::model::roles::scope::Scope;
 use crate::model::roles::secret::TurnKey;
 use crate::model::token::Token;
@@ -107,7 +107,7 @@ struct Group {
 pub(crate) struct TurnFacts<'a> {
     pub(crate) me: MemberId,
     pub(crate) view: &'a Arc<View>,
-    pub(crate) lease: Option<Lease>,
+    pub(crate) lease: Option<LeaseStatus>,
     /// The change that this member has voted for.
     pub(crate) accepted: Option<&'a Change>,
     /// This member's newest record, if no view has taken it yet.
@@ -136,7 +136,7 @@ impl TurnFacts<'_> {
     /// Whether the current and the pending record both show correctly if the turn is a client's.
     /// Proposers rely on that, because a client may outlive its member.
     //= docs/protocol.md#cl-5
-    fn is_marked(&self, role: &str, kind: Kind) -> bool {
+    fn is_marked(&self, role: &str, kind: RequestKind) -> bool {
         let mut records = self.view.member(&self.me).into_iter().chain(self.pending);
         records.all(|record| record.kind_of(role).is_client == kind.is_client)
     }
@@ -273,7 +273,7 @@ impl Turns {
         request_name(&self.groups, role)
     }
 
-    fn kind(&self, name: &str) -> Kind {
+    fn kind(&self, name: &str) -> RequestKind {
         kind_of(&self.requested, name)
     }
 
@@ -438,7 +438,7 @@ fn request_name<'a>(groups: &BTreeMap<String, Group>, role: &'a str) -> &'a str 
     shard.map_or(role, |(group, _)| group)
 }
 
-fn kind_of(requested: &BTreeMap<String, RequestOptions>, name: &str) -> Kind {
+fn kind_of(requested: &BTreeMap<String, RequestOptions>, name: &str) -> RequestKind {
     requested.get(name).map(|requested_as| requested_as.kind).unwrap_or_default()
 }
 
@@ -448,7 +448,7 @@ impl Wanted {
     fn follow(
         &mut self,
         now: Timestamp,
-        (role, kind, requested_as): (&str, impl Fn() -> Kind, Option<&RequestOptions>),
+        (role, kind, requested_as): (&str, impl Fn() -> RequestKind, Option<&RequestOptions>),
         facts: Option<TurnFacts<'_>>,
         safe: Token,
         events: &mut Vec<Event>,
@@ -511,7 +511,7 @@ impl Wanted {
 /// The options with which this member requests a role or group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct RequestOptions {
-    pub(crate) kind: Kind,
+    pub(crate) kind: RequestKind,
     /// Whether `Clients` made the request, and so polls the changes of its turns.
     pub(crate) is_claimed: bool,
     /// For a group: how many clients share this member's shards.

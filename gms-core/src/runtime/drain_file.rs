@@ -29,7 +29,7 @@ const SERVICE: &str = "service ";
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
 /// The file's new text, and a sender that the writer drops when it is done. An empty text removes the file.
-type Write = (String, Option<oneshot::Sender<()>>);
+type DrainWrite = (String, Option<oneshot::Sender<()>>);
 
 #[derive(Debug, Default)]
 pub(super) struct DrainFile {
@@ -45,7 +45,7 @@ pub(super) struct DrainFile {
     pub(super) is_stopping: bool,
     text: String,
     /// Most members are never drained, so the thread starts with the first write.
-    writer: Option<mpsc::Sender<Write>>,
+    writer: Option<mpsc::Sender<DrainWrite>>,
 }
 
 /// Returns the text of the file in `dir`, or an empty one.
@@ -113,13 +113,13 @@ impl DrainFile {
 }
 
 /// Starts the thread that writes, so that a disk that hangs delays no heartbeat.
-fn start_writer(path: PathBuf) -> io::Result<mpsc::Sender<Write>> {
+fn start_writer(path: PathBuf) -> io::Result<mpsc::Sender<DrainWrite>> {
     let (writer, writes) = mpsc::channel();
     std::thread::Builder::new().name("gms-drains".into()).spawn(move || run_writer(&path, &writes))?;
     Ok(writer)
 }
 
-fn run_writer(path: &Path, writes: &mpsc::Receiver<Write>) {
+fn run_writer(path: &Path, writes: &mpsc::Receiver<DrainWrite>) {
     let mut wanted = String::new();
     loop {
         match writes.recv_timeout(if wanted.is_empty() { Duration::MAX } else { LOOK_AGAIN }) {

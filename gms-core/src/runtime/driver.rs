@@ -106,7 +106,7 @@ pub(super) struct Driver {
     trace: Tracer,
     resolver: Resolver,
     addresses: Addresses,
-    replica: Option<replica::Replica>,
+    replica: Option<replica::ReplicaDriver>,
     requests: mpsc::UnboundedReceiver<Request>,
     requests_open: bool,
     watchdogs: Watchdogs,

@@ -24,7 +24,7 @@ use crate::view::View;
 /// What the log has said, so that a lasting fault gets one line.
 #[derive(Debug, Default)]
 pub(super) struct MemberLog {
-    findings: Vec<Finding>,
+    findings: Vec<SplitFinding>,
     /// The last view, which the next one is compared with.
     view: Option<Arc<View>>,
     /// Whether the member leaves only because the program has dropped its last handle.
@@ -33,7 +33,7 @@ pub(super) struct MemberLog {
 
 /// A sign that a replica's working cluster lacks others. It has no addresses, which DNS may keep changing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Finding {
+enum SplitFinding {
     Silence,
     LastingSilence,
     OtherSettings,
@@ -139,10 +139,10 @@ impl MemberLog {
             );
             let alone = if size == 1 { "This replica is alone in its cluster. " } else { "" };
             if shared.members_only && report.outsiders.is_overdue {
-                if is_new(Finding::LastingSilence) {
+                if is_new(SplitFinding::LastingSilence) {
                     tracing::warn!(target: "gms::replica", "{alone}{what} Next: {next}");
                 }
-            } else if size == 1 && is_new(Finding::Silence) {
+            } else if size == 1 && is_new(SplitFinding::Silence) {
                 tracing::info!(target: "gms::replica", "{alone}{what} Next: {next}");
             }
         }
@@ -151,18 +151,18 @@ impl MemberLog {
             return;
         }
         if let Some((at, answer)) = report.misfits.first()
-            && is_new(Finding::OtherSettings)
+            && is_new(SplitFinding::OtherSettings)
         {
             let line = lines::misfit(at, answer, &shared.own_settings());
             tracing::warn!(target: "gms::replica", "{}", escape(&line));
         }
         if let Some(name) = report.unresolved.first()
-            && is_new(Finding::Unresolved)
+            && is_new(SplitFinding::Unresolved)
         {
             tracing::info!(target: "gms::replica", "{name} in --join does not resolve: {UNRESOLVED_ADVICE}");
         }
         if let Some(name) = &report.loopback
-            && is_new(Finding::LoopbackName)
+            && is_new(SplitFinding::LoopbackName)
         {
             tracing::info!(target: "gms::replica", "{name}: {}", name.advice());
         }

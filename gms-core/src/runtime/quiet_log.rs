@@ -41,7 +41,7 @@ pub(super) struct QuietLog {
     seen: Vec<MemberId>,
     seen_gray: Vec<Gray>,
     open: BTreeMap<MemberId, Silence>,
-    ended: Vec<(Silence, End, Duration)>,
+    ended: Vec<(Silence, WarningEnd, Duration)>,
     /// The recent warnings by name, which a peer keeps when it rejoins.
     flaps: BTreeMap<String, Flaps>,
     report_at: Option<Timestamp>,
@@ -55,14 +55,14 @@ pub(super) struct QuietLog {
 struct Silence {
     peer: Arc<Member>,
     since: Timestamp,
-    start: Start,
+    start: WarningStart,
     /// Whether the peer has been gray in this time.
     is_gray: bool,
 }
 
 /// What has become of the line for a warning's start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Start {
+enum WarningStart {
     Due,
     Logged,
     /// The peer is flapping.
@@ -71,7 +71,7 @@ enum Start {
 
 /// Why a warning ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum End {
+enum WarningEnd {
     Heard,
     /// The peer is no longer gray.
     Cleared,
@@ -93,7 +93,7 @@ struct Flaps {
 }
 
 #[derive(PartialEq, Eq, Debug)]
-enum Line {
+enum QuietLine {
     Warn(String),
     Info(String),
 }
@@ -104,7 +104,7 @@ impl QuietLog {
         self.step(now, list).into_iter().for_each(log);
     }
 
-    fn step(&mut self, now: Timestamp, list: &MemberList) -> Vec<Line> {
+    fn step(&mut self, now: Timestamp, list: &MemberList) -> Vec<QuietLine> {
         if let Some(ledger) =
             list.ledger.as_ref().filter(|it| it.quiet != self.seen || it.gray != self.seen_gray)
         {
@@ -116,7 +116,7 @@ impl QuietLog {
             }
             self.seen.clone_from(&ledger.quiet);
             self.seen_gray.clone_from(&ledger.gray);
-            if !self.ended.is_empty() || self.open.values().any(|it| it.start == Start::Due) {
+            if !self.ended.is_empty() || self.open.values().any(|it| it.start == WarningStart::Due) {
                 let gathered = now + ledger.view.timing().heartbeat_interval;
                 let due = gathered.max(self.spent_until - SPACING * BURST);
                 self.report_at.get_or_insert(due);
@@ -136,21 +136,21 @@ impl QuietLog {
     fn note_ends(&mut self, now: Timestamp, list: &MemberList, ledger: &Ledger) {
         for (id, silence) in self.open.extract_if(.., |id, _| !ledger.quiet.contains(id)) {
             let end = if list.shown.distrusted.contains(&id) {
-                End::Distrusted
+                WarningEnd::Distrusted
             } else if ledger.view.contains(&id) {
-                if silence.is_gray { End::Cleared } else { End::Heard }
+                if silence.is_gray { WarningEnd::Cleared } else { WarningEnd::Heard }
             } else if ledger.view.by_name(&silence.peer.name).is_some() {
-                End::Rejoined
+                WarningEnd::Rejoined
             } else {
-                End::Removed
+                WarningEnd::Removed
             };
             // A peer that followers have held drops off without a view.
             let is_told_by_view = !matches!(list.departure(id), Departure::Unknown | Departure::NotInCluster);
             let is_news = match silence.start {
                 _ if is_told_by_view => false,
-                Start::Logged | Start::Due => true,
+                WarningStart::Logged | WarningStart::Due => true,
                 // The summary alone would make a death look like one more flap.
-                Start::Withheld => end == End::Removed,
+                WarningStart::Withheld => end == WarningEnd::Removed,
             };
             if is_news {
                 let lasted = now.since(silence.since);
@@ -170,8 +170,8 @@ impl QuietLog {
             let flaps = self.flaps.entry(peer.name.clone()).or_default();
             flaps.count = flaps.count.saturating_add(1);
             flaps.last = now;
-            let start = if flaps.count > FLAPS_LOGGED { Start::Withheld } else { Start::Due };
-            if start == Start::Withheld {
+            let start = if flaps.count > FLAPS_LOGGED { WarningStart::Withheld } else { WarningStart::Due };
+            if start == WarningStart::Withheld {
                 flaps.withheld += 1;
                 self.summary_at.get_or_insert_with(|| now + FLAP_PERIOD);
             }
@@ -187,70 +187,79 @@ impl QuietLog {
             let flaps = self.flaps.entry(silence.peer.name.clone()).or_default();
             flaps.gray = flaps.gray.saturating_add(1);
             if flaps.gray <= FLAPS_LOGGED {
-                silence.start = Start::Due;
+                silence.start = WarningStart::Due;
             }
         }
     }
 
     /// Returns one line for each kind of start, and one for each kind of end.
-    fn report(&mut self, now: Timestamp) -> Vec<Line> {
+    fn report(&mut self, now: Timestamp) -> Vec<QuietLine> {
         let mut ended = std::mem::take(&mut self.ended);
         let mut lines = Vec::new();
         // These were over before their start was due, so one line tells both.
-        let short =
-            Vec::from_iter(ended.extract_if(.., |(it, end, _)| it.start == Start::Due && *end == End::Heard));
+        let short = Vec::from_iter(
+            ended.extract_if(.., |(it, end, _)| it.start == WarningStart::Due && *end == WarningEnd::Heard),
+        );
         // Such a silence follows one whose start is logged, but must precede a newer one.
         let has_short = |it: &Silence| short.iter().any(|(other, ..)| other.peer.id == it.peer.id);
         let others = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
         let starts = Vec::from_iter(others.filter(|it| has_short(it)).map(|it| it.start));
-        let comes_last = starts.contains(&Start::Logged) && !starts.contains(&Start::Due);
+        let comes_last = starts.contains(&WarningStart::Logged) && !starts.contains(&WarningStart::Due);
         let mut short_line = self.short_line(&short);
         if !comes_last {
             lines.extend(short_line.take());
         }
         let all = self.open.values().chain(ended.iter().map(|(silence, ..)| silence));
         let (gray, started): (Vec<_>, Vec<_>) =
-            all.filter(|it| it.start == Start::Due).partition(|it| it.is_gray);
+            all.filter(|it| it.start == WarningStart::Due).partition(|it| it.is_gray);
         if let Some(first) = started.iter().map(|it| it.since).min() {
             let peers = with_addresses(&started);
             let note = self.flap_note(&started);
             let ago = span(now.since(first));
-            lines.push(Line::Warn(format!("{peers} went quiet and out of service {ago} ago{note}")));
+            lines.push(QuietLine::Warn(format!("{peers} went quiet and out of service {ago} ago{note}")));
         }
         if !gray.is_empty() {
             let peers = with_addresses(&gray);
-            lines.push(Line::Warn(format!(
+            lines.push(QuietLine::Warn(format!(
                 "{peers} went out of service after too many missed tests: packet loss or overload"
             )));
         }
         // The last line about a peer that is quiet again must not say that it is back.
-        ended.retain(|(it, ..)| self.open.get(&it.peer.id).is_none_or(|again| again.start != Start::Due));
+        ended.retain(|(it, ..)| {
+            self.open.get(&it.peer.id).is_none_or(|again| again.start != WarningStart::Due)
+        });
         for (end, verb, note) in [
-            (End::Heard, "answered again", ""),
-            (End::Cleared, "came back", ": the link is good again, or no worse than most"),
-            (End::Rejoined, "joined again", ""),
-            (End::Removed, "dropped off the list", ""),
-            (End::Distrusted, "came back", ": this member hears nobody, so it may be cut off"),
+            (WarningEnd::Heard, "answered again", ""),
+            (WarningEnd::Cleared, "came back", ": the link is good again, or no worse than most"),
+            (WarningEnd::Rejoined, "joined again", ""),
+            (WarningEnd::Removed, "dropped off the list", ""),
+            (WarningEnd::Distrusted, "came back", ": this member hears nobody, so it may be cut off"),
         ] {
             let alike: Vec<_> = ended.iter().filter(|(_, how, _)| *how == end).collect();
             let Some(longest) = alike.iter().map(|(.., lasted)| *lasted).max() else { continue };
             let peers = some(alike.iter().map(|(it, ..)| it.peer.name.clone()));
             let bound = if alike.len() > 1 { "up to " } else { "" };
             let lasted = span(longest);
-            lines.push(Line::Info(format!("{peers} {verb} after {bound}{lasted} out of service{note}")));
+            lines.push(QuietLine::Info(format!("{peers} {verb} after {bound}{lasted} out of service{note}")));
         }
         lines.extend(short_line);
-        self.open.values_mut().filter(|it| it.start == Start::Due).for_each(|it| it.start = Start::Logged);
+        self.open
+            .values_mut()
+            .filter(|it| it.start == WarningStart::Due)
+            .for_each(|it| it.start = WarningStart::Logged);
         lines
     }
 
-    fn short_line(&self, short: &[(Silence, End, Duration)]) -> Option<Line> {
+    fn short_line(&self, short: &[(Silence, WarningEnd, Duration)]) -> Option<QuietLine> {
         let longest = short.iter().map(|(.., lasted)| *lasted).max()?;
         let silences = Vec::from_iter(short.iter().map(|(silence, ..)| silence));
         let peers = with_addresses(&silences);
         let bound = if short.len() > 1 { "up to " } else { "" };
         let note = self.flap_note(&silences);
-        Some(Line::Warn(format!("{peers} went quiet and out of service for {bound}{}{note}", span(longest))))
+        Some(QuietLine::Warn(format!(
+            "{peers} went quiet and out of service for {bound}{}{note}",
+            span(longest)
+        )))
     }
 
     /// Announces the summary, if one of these peers gets no further line of its own.
@@ -264,18 +273,18 @@ impl QuietLog {
     }
 
     /// Returns one line for the warnings of all flapping peers.
-    fn summary(&mut self) -> Option<Line> {
+    fn summary(&mut self) -> Option<QuietLine> {
         let peers = some(self.flaps.iter().filter(|(_, it)| it.withheld > 0).map(|(name, _)| name.clone()));
         let count: u32 = self.flaps.values_mut().map(|it| std::mem::take(&mut it.withheld)).sum();
-        let still = some(self.open.values_mut().filter(|it| it.start == Start::Withheld).map(|it| {
+        let still = some(self.open.values_mut().filter(|it| it.start == WarningStart::Withheld).map(|it| {
             // So its end gets a line.
-            it.start = Start::Logged;
+            it.start = WarningStart::Logged;
             it.peer.name.clone()
         }));
         let still = if still.is_empty() { still } else { format!("; still quiet: {still}") };
         let (plural, period) = (if count == 1 { "" } else { "s" }, span(FLAP_PERIOD));
         (count > 0).then(|| {
-            Line::Warn(format!("{peers} went quiet {count} more time{plural} within {period}{still}"))
+            QuietLine::Warn(format!("{peers} went quiet {count} more time{plural} within {period}{still}"))
         })
     }
 }
@@ -286,10 +295,10 @@ impl Drop for QuietLog {
     }
 }
 
-fn log(line: Line) {
+fn log(line: QuietLine) {
     match line {
-        Line::Warn(text) => tracing::warn!(target: "gms::quiet", "{}", gms_text::escape(&text)),
-        Line::Info(text) => tracing::info!(target: "gms::quiet", "{}", gms_text::escape(&text)),
+        QuietLine::Warn(text) => tracing::warn!(target: "gms::quiet", "{}", gms_text::escape(&text)),
+        QuietLine::Info(text) => tracing::info!(target: "gms::quiet", "{}", gms_text::escape(&text)),
     }
 }
 
@@ -353,7 +362,7 @@ mod tests {
             };
             self.list.take(at(ms), Some(&self.view), self.state, &Arc::new(shown));
             let lines = self.log.step(at(ms), &self.list);
-            lines.into_iter().map(|(Line::Warn(text) | Line::Info(text))| text).collect()
+            lines.into_iter().map(|(QuietLine::Warn(text) | QuietLine::Info(text))| text).collect()
         }
     }
 

@@ -16,14 +16,14 @@ use crate::clock;
 use crate::diagnosis::{JoinCause, OwnSettings, PeerReport};
 use crate::event::{JoinRefusal, Search};
 use crate::followers::list::MemberList;
-use crate::followers::serving::{Choice, service_key};
+use crate::followers::serving::{PoolChoice, service_key};
 use crate::io::CommandError;
 use crate::member::Member;
 use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG};
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::streams::followers::Following;
-use crate::runtime::streams::members::{Lists, NextLists};
+use crate::runtime::streams::members::{ListReceiver, NextLists};
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -62,7 +62,7 @@ pub struct ServingStream {
 
 struct Pool {
     tags: Vec<(String, String)>,
-    lists: Lists,
+    lists: ListReceiver,
     list: ServingList,
     is_awaited: bool,
     /// When the rule last ran.
@@ -91,7 +91,7 @@ impl Pool {
 }
 
 impl ServingStream {
-    pub(super) fn new(mut lists: Lists, tags: Vec<(String, String)>) -> Self {
+    pub(super) fn new(mut lists: ListReceiver, tags: Vec<(String, String)>) -> Self {
         lists.mark_changed();
         let given =
             ServingList { members: Arc::new([]), warning: Some("this member has not joined yet".into()) };
@@ -138,7 +138,7 @@ impl ServingStream {
     }
 }
 
-fn wait(mut lists: Lists, is_awaited: bool) -> NextLists {
+fn wait(mut lists: ListReceiver, is_awaited: bool) -> NextLists {
     Box::pin(async move {
         tokio::select! {
             changed = lists.changed() => changed.ok()?,
@@ -214,7 +214,7 @@ impl Gms {
     }
 
     /// Returns which members of `view` with these tags serve. `listed` has the keys of the follower's last list.
-    pub fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> Choice {
+    pub fn choose_serving(&self, view: Arc<View>, tags: &[(String, String)], listed: &[u32]) -> PoolChoice {
         let mut known = self.member_list();
         // The caller's view may be a step ahead of the published one, or behind it.
         known.note_services(clock::now(), view);

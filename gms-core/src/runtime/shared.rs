@@ -20,9 +20,9 @@ use tokio::sync::watch;
 use crate::clock;
 use crate::config::plain_name;
 use crate::diagnosis::addresses::AdvertiseHint;
-use crate::diagnosis::{Evidence, JoinCause, OwnSettings, PeerReport};
+use crate::diagnosis::{JoinCause, JoinEvidence, OwnSettings, PeerReport};
 use crate::event::{JoinRefusal, Search};
-use crate::event::{Lease, State, StopReason};
+use crate::event::{LeaseStatus, State, StopReason};
 use crate::facts::seat_clocks::owners_time;
 use crate::followers::list::MemberList;
 use crate::member::{Member, MemberId};
@@ -47,7 +47,7 @@ pub(super) struct Published {
     /// `None` while the member is not in a cluster.
     pub(super) view: Option<Arc<View>>,
     pub(super) state: State,
-    pub(super) lease: Option<Lease>,
+    pub(super) lease: Option<LeaseStatus>,
     pub(super) cluster_time: Option<WallClock>,
     /// Set while the member waits to rejoin.
     pub(super) rejoin_at: Option<Timestamp>,
@@ -182,7 +182,7 @@ impl Shared {
         let own = &OwnSettings { is_replica: search.is_for_replicas(), ..self.own_settings() };
         let peers = self.peer_report.load();
         let stage = self.replica_report.load().as_ref().and_then(|it| it.stage());
-        let cause = JoinCause::of(&Evidence { own, search, refusal, clues: &peers.clues, stage });
+        let cause = JoinCause::of(&JoinEvidence { own, search, refusal, clues: &peers.clues, stage });
         let usual = cause.advice(own).to_string();
         // The voters of a restarting cluster answer each other for a while, which needs no warning.
         let has_own_line =

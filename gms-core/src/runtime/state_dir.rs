@@ -41,7 +41,7 @@ use crate::snapshot::Snapshot;
 
 pub(super) use addresses::LastAddresses;
 pub(super) use replacement::Opener;
-use replacement::{Place, Watch};
+use replacement::{DirWatch, Place};
 use snapshot_files::SnapshotFiles;
 
 const SEEDS_FILE: &str = "seeds";
@@ -168,14 +168,14 @@ impl StateDir {
             tracing::warn!(target: "gms::stored_seeds", %seeds, file = %self.file.display(), "the stored list of voters wins: in case the file is lost, set --join to what `gms seeds` shows on a working member");
         }
         let (writer, writes) = mpsc::channel();
-        let watch = Watch::new(opener, &self);
+        let watch = DirWatch::new(opener, &self);
         std::thread::Builder::new()
             .name("gms-state-dir".into())
             .spawn(move || self.run_writer(watch, &writes, &driver))?;
         Ok(writer)
     }
 
-    fn run_writer(mut self, mut watch: Watch, writes: &mpsc::Receiver<Write>, driver: &RequestQueue) {
+    fn run_writer(mut self, mut watch: DirWatch, writes: &mpsc::Receiver<Write>, driver: &RequestQueue) {
         let (mut list, mut snapshot, mut addresses) = (None, None, None);
         loop {
             // Each round also repeats the writes that have failed.

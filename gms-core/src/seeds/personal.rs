@@ -4,7 +4,7 @@
 //! `9f3c0a17b2d4e856.invalid:1`. RFC 6761 reserves that domain, so the name leads to no host.
 //!
 //! Names and lists have no field for their kind, because their bytes are the same in all releases.
-//! Only this module decodes them: into a [`Seat`], a [`Mode`] and an [`Origin`].
+//! Only this module decodes them: into a [`Seat`], a [`Mode`] and an [`ListOrigin`].
 
 use crate::model::token::Token;
 
@@ -40,7 +40,7 @@ pub enum Mode {
 
 /// Where a list comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Origin {
+pub enum ListOrigin {
     /// The process started with it, and knows no cluster.
     Settings,
     /// A cluster decided it, so its seats have had voters.
@@ -128,12 +128,12 @@ impl SeedList {
     }
 
     /// Returns where this list comes from.
-    pub fn origin(&self) -> Origin {
+    pub fn origin(&self) -> ListOrigin {
         match (self.is_recovered, self.mode()) {
-            (true, Mode::Fixed) => Origin::Recovery,
-            (true, Mode::Converting | Mode::Automatic) => Origin::Call,
-            (false, _) if self.is_decided() => Origin::Cluster,
-            (false, _) => Origin::Settings,
+            (true, Mode::Fixed) => ListOrigin::Recovery,
+            (true, Mode::Converting | Mode::Automatic) => ListOrigin::Call,
+            (false, _) if self.is_decided() => ListOrigin::Cluster,
+            (false, _) => ListOrigin::Settings,
         }
     }
 
@@ -177,11 +177,11 @@ mod tests {
     fn a_list_says_its_mode_and_origin() {
         let mixed = SeedList::new([seed(0), SeedName::personal(1)]).unwrap();
         for (list, mode, origin) in [
-            (seeds_of(0), Mode::Fixed, Origin::Settings),
-            (seeds_of(3).recovered(&[seed(0)], Token(5)), Mode::Fixed, Origin::Recovery),
-            (mixed.decided_by(Token(5)), Mode::Converting, Origin::Cluster),
-            (SeedList::placeholder(), Mode::Automatic, Origin::Settings),
-            (SeedList::call(SeedName::personal(1), Token(5)), Mode::Automatic, Origin::Call),
+            (seeds_of(0), Mode::Fixed, ListOrigin::Settings),
+            (seeds_of(3).recovered(&[seed(0)], Token(5)), Mode::Fixed, ListOrigin::Recovery),
+            (mixed.decided_by(Token(5)), Mode::Converting, ListOrigin::Cluster),
+            (SeedList::placeholder(), Mode::Automatic, ListOrigin::Settings),
+            (SeedList::call(SeedName::personal(1), Token(5)), Mode::Automatic, ListOrigin::Call),
         ] {
             assert_eq!((list.mode(), list.origin()), (mode, origin), "{list}");
         }

@@ -5,8 +5,8 @@
 //! time.
 
 use gms_core::Token;
-use gms_core::roles::{self, Action, Outcome, Unfit};
-use gms_core::roles::{CrontabReport, Findings};
+use gms_core::roles::{self, EntryAction, Outcome, Unfit};
+use gms_core::roles::{CrontabReport, JobFindings};
 
 use crate::{Entry, Gap, Notice, Progress, Report, Retry, Run};
 
@@ -20,7 +20,7 @@ pub fn read_report(report: Report) -> Option<roles::Report> {
     (read.failing, read.stopped) = (report.failing, report.stopped);
     // The job of a later client must still run, so a form that this build can't read is no error.
     read.crontab = report.crontab.as_deref().and_then(CrontabReport::from_bytes).map(Into::into);
-    Findings::read(&mut read, report.findings.as_deref());
+    JobFindings::read(&mut read, report.findings.as_deref());
     Some(read)
 }
 
@@ -31,16 +31,16 @@ const STOPPED: &str = "stopped";
 pub fn read_entry(entry: &Entry) -> Option<roles::Entry> {
     let Entry { missed, next_ms, .. } = *entry;
     let action = match (entry.start_ms, entry.outcome.as_deref()) {
-        (Some(slot_ms), _) if entry.manual.is_some() => Action::Manual { slot_ms },
-        (Some(slot_ms), _) if entry.skip.is_some() => Action::Skip { slot_ms, missed, next_ms },
-        (Some(slot_ms), _) => Action::Start { slot_ms, missed, next_ms },
-        (None, Some(STOPPED)) => Action::Stop,
+        (Some(slot_ms), _) if entry.manual.is_some() => EntryAction::Manual { slot_ms },
+        (Some(slot_ms), _) if entry.skip.is_some() => EntryAction::Skip { slot_ms, missed, next_ms },
+        (Some(slot_ms), _) => EntryAction::Start { slot_ms, missed, next_ms },
+        (None, Some(STOPPED)) => EntryAction::Stop,
         (None, Some(word)) => {
             let outcome = read_outcome(word, entry.exit_code).filter(|it| *it != Outcome::Missed)?;
-            let retry = |after| Action::Retry(roles::Retry::new(after, outcome));
-            entry.retry_after_ms.map_or(Action::End(outcome), retry)
+            let retry = |after| EntryAction::Retry(roles::Retry::new(after, outcome));
+            entry.retry_after_ms.map_or(EntryAction::End(outcome), retry)
         }
-        (None, None) => Action::Announce(next_ms),
+        (None, None) => EntryAction::Announce(next_ms),
     };
     let mut read = roles::Entry::new(Token(entry.token), Token(entry.after), action);
     read.noticed = entry.noticed.unwrap_or(0);
@@ -68,7 +68,7 @@ fn unless_default<T: Default + PartialEq>(value: T) -> Option<T> {
 
 impl From<roles::Report> for Report {
     fn from(report: roles::Report) -> Self {
-        let findings = Findings::write(&report);
+        let findings = JobFindings::write(&report);
         let roles::Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, .. } = report;
         let crontab = crontab.map(|it| it.to_bytes());
         Self {
@@ -94,17 +94,19 @@ impl From<roles::Entry> for Entry {
             ..bare.clone()
         };
         match entry.action {
-            Action::Announce(next_ms) => Self { next_ms, ..bare },
-            Action::Start { slot_ms, missed, next_ms } => {
+            EntryAction::Announce(next_ms) => Self { next_ms, ..bare },
+            EntryAction::Start { slot_ms, missed, next_ms } => {
                 Self { start_ms: Some(slot_ms), missed, next_ms, ..bare }
             }
-            Action::Skip { slot_ms, missed, next_ms } => {
+            EntryAction::Skip { slot_ms, missed, next_ms } => {
                 Self { start_ms: Some(slot_ms), missed, next_ms, skip: Some(true), ..bare }
             }
-            Action::Manual { slot_ms } => Self { start_ms: Some(slot_ms), manual: Some(true), ..bare },
-            Action::End(end) => ended(end),
-            Action::Retry(retry) => Self { retry_after_ms: Some(retry.delay_ms()), ..ended(retry.outcome) },
-            Action::Stop => Self { outcome: Some(STOPPED.into()), ..bare },
+            EntryAction::Manual { slot_ms } => Self { start_ms: Some(slot_ms), manual: Some(true), ..bare },
+            EntryAction::End(end) => ended(end),
+            EntryAction::Retry(retry) => {
+                Self { retry_after_ms: Some(retry.delay_ms()), ..ended(retry.outcome) }
+            }
+            EntryAction::Stop => Self { outcome: Some(STOPPED.into()), ..bare },
             _ => bare,
         }
     }
@@ -211,18 +213,18 @@ mod tests {
 
     #[test]
     fn an_entry_has_exactly_one_meaning() {
-        let start = Action::Start { slot_ms: 5, missed: 1, next_ms: Some(6) };
+        let start = EntryAction::Start { slot_ms: 5, missed: 1, next_ms: Some(6) };
         for action in [
             start,
-            Action::Announce(Some(5)),
-            Action::End(Outcome::Exited(3)),
-            Action::End(Outcome::TimedOut),
-            Action::End(Outcome::Killed(0)),
-            Action::End(Outcome::Cancelled),
-            Action::Manual { slot_ms: 5 },
-            Action::Skip { slot_ms: 5, missed: 1, next_ms: None },
-            Action::Retry(roles::Retry::new(7, Outcome::Exited(3))),
-            Action::Stop,
+            EntryAction::Announce(Some(5)),
+            EntryAction::End(Outcome::Exited(3)),
+            EntryAction::End(Outcome::TimedOut),
+            EntryAction::End(Outcome::Killed(0)),
+            EntryAction::End(Outcome::Cancelled),
+            EntryAction::Manual { slot_ms: 5 },
+            EntryAction::Skip { slot_ms: 5, missed: 1, next_ms: None },
+            EntryAction::Retry(roles::Retry::new(7, Outcome::Exited(3))),
+            EntryAction::Stop,
         ] {
             let entry = roles::Entry::new(Token(1), Token(2), action);
             assert_eq!(read_entry(&entry.into()), Some(entry));
@@ -233,7 +235,7 @@ mod tests {
 
     #[test]
     fn old_actions_have_only_old_fields() {
-        let entry = Entry::from(roles::Entry::new(Token(1), Token(2), Action::End(Outcome::Exited(0))));
+        let entry = Entry::from(roles::Entry::new(Token(1), Token(2), EntryAction::End(Outcome::Exited(0))));
         let old = r#"{"token":1,"after":2,"start_ms":null,"missed":0,"next_ms":null,"outcome":"exited","exit_code":0}"#;
         assert_eq!(serde_json::to_string(&entry).unwrap(), old);
     }

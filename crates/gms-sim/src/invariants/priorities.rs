@@ -7,7 +7,7 @@
 //! to preempt, the owner must be asked to hand over (ro-14). A correct wall clock outranks any
 //! priority (sc-13). Rule numbers refer to `docs/protocol.md`.
 
-use gms_core::roles::Role;
+use gms_core::roles::RoleRow;
 use gms_core::{Timestamp, Token};
 
 use crate::client::job::JOB;
@@ -22,7 +22,7 @@ pub(crate) struct BestCandidateOwns {
     /// The fencing token of the newest view that was checked. Each view has a larger one.
     seen: Token,
     /// The role as the view before had it.
-    before: Option<Role>,
+    before: Option<RoleRow>,
     /// When a member last joined. The leader skips joiners until they have confirmed their view.
     joined_at: Timestamp,
     tally: Tally,

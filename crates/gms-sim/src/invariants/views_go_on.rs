@@ -14,7 +14,7 @@ use std::sync::Arc;
 use gms_core::event::{ExpelledMember, Subject, ViewChange};
 use gms_core::evidence::Evidence;
 use gms_core::protocol::message::{Decided, FrameBody, Installation};
-use gms_core::roles::{Owner, Role, RoleChange};
+use gms_core::roles::{Owner, RoleChange, RoleRow};
 use gms_core::trace::StepKind;
 use gms_core::view::{Change, Crashed, Digest, Expelled, ViewMember};
 use gms_core::{Event, Member, MemberId, View};
@@ -104,7 +104,7 @@ fn updated(base: &View, view: &View) -> Vec<Arc<Member>> {
 /// Rebuilds the changes to roles (jobs, locks and shards): new owners, new terms of ownership, and
 /// requested moves.
 fn roles(base: &View, view: &View) -> Vec<RoleChange> {
-    let change = |role: &Role| {
+    let change = |role: &RoleRow| {
         let owner = (role.since == view.id()).then_some(role.owner);
         let is_new = owner.is_some() || base.role(&role.name).is_none_or(|old| old.to != role.to);
         is_new.then(|| RoleChange { role: role.name.clone(), owner, to: role.to })

@@ -7,7 +7,7 @@
 //!
 //! The hard case is a peer with a newer view than ours. That view may remove us, so the peer's acks
 //! count for our lease only once we have caught up. We therefore keep the newest ack for each of
-//! several states that the peer has [`Shown`].
+//! several states that the peer has [`ShownView`].
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const ACK_MEMORY: usize = 5;
 
 /// The sender's state in a header: its view, and the next change that it has accepted in Paxos.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Shown {
+pub(crate) struct ShownView {
     pub(crate) view: ViewId,
     pub(crate) accepted: Option<DigestTag>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Proof {
 /// The newest datagram that the peer acked while in one state.
 #[derive(Clone, Copy, Debug)]
 struct Acked {
-    shown: Shown,
+    shown: ShownView,
     /// When it was sent.
     sent: Timestamp,
 }
@@ -110,7 +110,7 @@ impl Exchange {
     }
 
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
-    pub(super) fn acked(&self, mut counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
+    pub(super) fn acked(&self, mut counts: impl FnMut(ShownView) -> bool) -> Option<Timestamp> {
         self.acks.iter().filter(|e| counts(e.shown)).map(|e| e.sent).max()
     }
 
@@ -188,7 +188,7 @@ impl Exchange {
         }
         // Date the ack by when it was written. We may have read it much later.
         self.sample_outbound_loss(ack.number, at.min(sent + held));
-        let shown = Shown { view: header.view, accepted: header.accepted };
+        let shown = ShownView { view: header.view, accepted: header.accepted };
         planted!(AckCountsFromArrival => self.remember_ack(Acked { shown, sent: at }, installed));
         self.remember_ack(Acked { shown, sent }, installed);
         Some(Proof { sent, uncounted: held.mul_f64(SLOWEST_CLOCK).saturating_sub(at.since(sent)) })
@@ -216,8 +216,9 @@ impl Exchange {
             // The list is full. Our lease needs the newest ack that counts in our installed view,
             // and will need those of the next views as we catch up. So if several acks count, evict
             // the oldest of them. Otherwise evict the last ack that does not count yet.
-            let counts =
-                |e: &Acked| e.shown.view < installed || e.shown == Shown { view: installed, accepted: None };
+            let counts = |e: &Acked| {
+                e.shown.view < installed || e.shown == ShownView { view: installed, accepted: None }
+            };
             let counting = || (0..ACK_MEMORY).filter(|index| counts(&self.acks[*index]));
             let oldest = counting().min_by_key(|index| self.acks[*index].sent);
             let spare = if counting().count() > 1 { oldest } else { None };

@@ -15,7 +15,7 @@ use crate::time::Timestamp;
 use crate::view::ViewId;
 use crate::view::reach::POLL_INTERVALS;
 
-use super::exchange::{Exchange, Proof, Shown};
+use super::exchange::{Exchange, Proof, ShownView};
 use super::links::Link;
 
 /// What one received message says about its sender's health.
@@ -204,7 +204,7 @@ impl Record {
     }
 
     /// Returns the newest send time that the peer acked in a state that satisfies `counts`.
-    pub(crate) fn acked(&self, counts: impl FnMut(Shown) -> bool) -> Option<Timestamp> {
+    pub(crate) fn acked(&self, counts: impl FnMut(ShownView) -> bool) -> Option<Timestamp> {
         self.exchange().acked(counts)
     }
 

@@ -28,7 +28,7 @@ pub(super) struct Former {
 }
 
 /// A new state of a member or an entry.
-pub(super) struct Change {
+pub(super) struct StateChange {
     pub(super) before: Arc<Member>,
     pub(super) was: Service,
     /// `None` if the member went.
@@ -49,8 +49,8 @@ pub(super) struct Formers {
 
 impl Formers {
     /// Notes a change of a member, or of its named `service`.
-    pub(super) fn note(&mut self, now: Timestamp, service: Option<&str>, change: Change) {
-        let Change { before, was, is, has_successor } = change;
+    pub(super) fn note(&mut self, now: Timestamp, service: Option<&str>, change: StateChange) {
+        let StateChange { before, was, is, has_successor } = change;
         let memory = Arc::make_mut(self.memory(service));
         let key = service_key(&before);
         let known = memory.iter().position(|it| it.key == key).and_then(|place| memory.remove(place));

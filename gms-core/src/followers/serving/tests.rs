@@ -62,7 +62,7 @@ fn having(letters: &str, wanted: &str) -> Vec<u8> {
     (1..).zip(letters.chars()).filter(|(_, letter)| wanted.contains(*letter)).map(|(n, _)| n).collect()
 }
 
-fn numbers(choice: &Choice) -> Vec<u8> {
+fn numbers(choice: &PoolChoice) -> Vec<u8> {
     choice.members.iter().map(|it| it.name.parse().unwrap()).collect()
 }
 
@@ -84,7 +84,7 @@ impl Site {
         self.ledger = Ledger::new(at(self.millis), Arc::new(view_of(1)));
     }
 
-    fn after(&mut self, seconds: u64, letters: &str) -> Choice {
+    fn after(&mut self, seconds: u64, letters: &str) -> PoolChoice {
         self.millis += seconds * 1000;
         let present = (1..).zip(letters.chars()).filter(|(_, letter)| !"-x".contains(*letter));
         let mut joined: Vec<_> = present.map(|(n, letter)| backend(n, letter)).collect();
@@ -105,7 +105,7 @@ impl Site {
 
     /// Plays states a second apart. Returns each list, or `?` for an awaited pool.
     fn play(&mut self, states: &str) -> String {
-        let text = |it: Choice| if it.is_awaited { "?".into() } else { format!("{:?}", numbers(&it)) };
+        let text = |it: PoolChoice| if it.is_awaited { "?".into() } else { format!("{:?}", numbers(&it)) };
         let lists: Vec<String> = states.split(' ').map(|letters| text(self.after(1, letters))).collect();
         lists.join(" ").replace(", ", "")
     }
@@ -191,7 +191,7 @@ fn a_pool_is_awaited_only_briefly() {
     let mut site = Site::new();
     assert_eq!(site.play("s -"), "[1] ?");
     let warning = Some("no member has the tag service=web: give members tags with --tag".into());
-    assert_eq!(site.after(10, "-"), Choice { warning, ..Choice::default() });
+    assert_eq!(site.after(10, "-"), PoolChoice { warning, ..PoolChoice::default() });
 }
 
 #[test]

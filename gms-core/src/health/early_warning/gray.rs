@@ -71,7 +71,7 @@ struct Test {
 
 /// A link that has shown a sign of loss.
 #[derive(Debug, Default)]
-struct Doubt {
+struct LinkDoubt {
     /// Names the peer across its incarnations.
     service: u32,
     score: u8,
@@ -91,9 +91,9 @@ struct Doubt {
 /// The links in doubt. It is empty in a healthy cluster.
 #[derive(Debug, Default)]
 pub(super) struct LinkTests {
-    doubts: BTreeMap<MemberId, Doubt>,
+    doubts: BTreeMap<MemberId, LinkDoubt>,
     /// The doubts about removed members, by their service, and when each was removed.
-    removed: BTreeMap<u32, (Doubt, Timestamp)>,
+    removed: BTreeMap<u32, (LinkDoubt, Timestamp)>,
     /// When to count the misses, and send the next tests.
     next_at: Option<Timestamp>,
     tests_sent: u64,
@@ -128,7 +128,7 @@ impl LinkTests {
         if let Some(score) = self.sign_of_loss(facts, contact, own)
             && let Some(member) = facts.view.member(&contact.from)
         {
-            let doubt = self.doubts.entry(contact.from).or_insert_with(|| Doubt::new(facts, member));
+            let doubt = self.doubts.entry(contact.from).or_insert_with(|| LinkDoubt::new(facts, member));
             doubt.score = doubt.score.max(score);
             doubt.troubled_at = facts.now;
         }
@@ -179,7 +179,7 @@ impl LinkTests {
         }
         for member in facts.others() {
             if let Some((old, _)) = self.removed.remove(&service_key(member)) {
-                let mut doubt = Doubt::new(facts, member);
+                let mut doubt = LinkDoubt::new(facts, member);
                 // The link may have been repaired meanwhile, so fewer responses clear it.
                 doubt.score = if old.is_gray { REJOINED_GRAY } else { EXCUSED_MAX };
                 doubt.is_gray = old.is_gray;
@@ -259,7 +259,7 @@ impl LinkTests {
 
     /// Tests the suspect links first, and among equals those that have waited longest.
     fn send_tests(&mut self, facts: &Facts, own: &mut Lateness, out: &mut Outbox) {
-        let is_due = |doubt: &Doubt| doubt.wants_test() && facts.now >= doubt.rests_until;
+        let is_due = |doubt: &LinkDoubt| doubt.wants_test() && facts.now >= doubt.rests_until;
         let mut due: Vec<_> = self.doubts.iter_mut().filter(|(_, doubt)| is_due(doubt)).collect();
         due.sort_by_key(|(_, doubt)| (!doubt.is_suspect(), doubt.tested_at));
         for (id, doubt) in due {
@@ -277,7 +277,7 @@ impl LinkTests {
     }
 }
 
-impl Doubt {
+impl LinkDoubt {
     fn new(facts: &Facts, member: &Member) -> Self {
         Self { service: service_key(member), tested_at: facts.now, troubled_at: facts.now, ..Self::default() }
     }

@@ -3,7 +3,7 @@
 //! Only the voters hear all members there. While a voter misses some, its [`Announcer`] sends their
 //! list to the others. Nobody acks or forwards a list, so a voter repeats it, and it expires.
 //!
-//! A voter errs now and then, and one with a bad link errs often. So [`Lists`] counts a member as
+//! A voter errs now and then, and one with a bad link errs often. So [`QuietLists`] counts a member as
 //! *listed* only if most of the voters that we hear name it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -156,7 +156,7 @@ fn decode(view: &View, list: &QuietList) -> Option<BTreeSet<MemberId>> {
 }
 
 #[derive(Debug)]
-struct Received {
+struct ReceivedList {
     round: u64,
     at: Timestamp,
     members: BTreeSet<MemberId>,
@@ -164,14 +164,14 @@ struct Received {
 
 /// The newest list of each voter, and what they add up to.
 #[derive(Debug, Default)]
-pub(super) struct Lists {
-    by_voter: BTreeMap<MemberId, Received>,
+pub(super) struct QuietLists {
+    by_voter: BTreeMap<MemberId, ReceivedList>,
     /// The listed members, and whether we have heard each since it was listed.
     listed: BTreeMap<MemberId, bool>,
     ignores_until: Timestamp,
 }
 
-impl Lists {
+impl QuietLists {
     /// Keeps a list if it is a voter's newest. Returns whether it differs from the last one.
     pub(super) fn receive(&mut self, facts: &Facts, from: MemberId, list: &QuietList) -> bool {
         let last = self.by_voter.get(&from);
@@ -183,7 +183,7 @@ impl Lists {
         }
         let Some(members) = decode(&facts.view, list) else { return false };
         let differs = last.is_none_or(|it| it.members != members);
-        self.by_voter.insert(from, Received { round: list.round, at: facts.now, members });
+        self.by_voter.insert(from, ReceivedList { round: list.round, at: facts.now, members });
         differs
     }
 

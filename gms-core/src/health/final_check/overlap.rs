@@ -12,7 +12,7 @@ use crate::io::outbox::Outbox;
 use crate::time::Timestamp;
 
 use super::super::heartbeat_request::check_target;
-use super::{FinalCheck, Stage};
+use super::{CheckStage, FinalCheck};
 
 /// For how long the early recheck's refusal counts. A verifier's confirmation follows it within one round trip.
 const FRESH_ROUND_TRIPS: u32 = 2;
@@ -93,7 +93,7 @@ impl FinalCheck {
         let EarlyRecheck::Refused(refused_at) = self.early_recheck else { return false };
         // The accusation may be late, or this process may have stood still. A proxy can be back by then.
         let is_fresh = facts.now.since(refused_at) <= self.round_trip(facts) * FRESH_ROUND_TRIPS;
-        let is_due = matches!(self.stage, Stage::Grace { ends } if ends <= facts.now);
+        let is_due = matches!(self.stage, CheckStage::Grace { ends } if ends <= facts.now);
         is_fresh && is_due && self.needs_no_grace()
     }
 }

@@ -17,7 +17,7 @@ use crate::health::verdict::PROOF_MAX;
 use crate::io::outbox::Outbox;
 use crate::time::Timestamp;
 
-use super::{FinalCheck, Stage};
+use super::{CheckStage, FinalCheck};
 
 impl FinalCheck {
     /// Starts the recheck, whose outcome decides.
@@ -31,7 +31,7 @@ impl FinalCheck {
             self.early_recheck.cancel(out);
         }
         self.request.connect(facts, self.request.step, out);
-        self.stage = Stage::Rechecking;
+        self.stage = CheckStage::Rechecking;
     }
 
     /// Records that our connection was refused.
@@ -90,9 +90,10 @@ impl FinalCheck {
     /// Cancels the grace period if a third member has joined and only our connection was refused.
     //= docs/protocol.md#fd-21
     pub(in crate::health) fn handle_view_installed(&mut self, facts: &Facts) {
-        if matches!(self.stage, Stage::Grace { .. } | Stage::Rechecking) && !self.is_refusal_confirmed(facts)
+        if matches!(self.stage, CheckStage::Grace { .. } | CheckStage::Rechecking)
+            && !self.is_refusal_confirmed(facts)
         {
-            self.stage = Stage::Asking;
+            self.stage = CheckStage::Asking;
         }
     }
 
@@ -121,8 +122,10 @@ impl FinalCheck {
             return;
         }
         self.stage = match self.stage {
-            Stage::Asking | Stage::Grace { .. } if self.needs_no_grace() => Stage::Grace { ends: facts.now },
-            Stage::Asking => Stage::Grace { ends: facts.now + self.grace(facts) },
+            CheckStage::Asking | CheckStage::Grace { .. } if self.needs_no_grace() => {
+                CheckStage::Grace { ends: facts.now }
+            }
+            CheckStage::Asking => CheckStage::Grace { ends: facts.now + self.grace(facts) },
             stage => stage,
         };
     }

@@ -21,7 +21,7 @@ use crate::message::{CheckRequest, DatagramBody, JoinRefusal, RequestId};
 use crate::time::Timestamp;
 use crate::view::Crashed;
 
-use super::{Join, rejection};
+use super::{JoinRequest, rejection};
 
 /// Shortest time between two tries to reach a joiner.
 const TRY_AGAIN_MIN: Duration = Duration::from_millis(10);
@@ -83,7 +83,7 @@ pub(super) struct QueuedJoiner {
 }
 
 impl QueuedJoiner {
-    pub(super) fn new(now: Timestamp, join: &Join<'_>) -> Self {
+    pub(super) fn new(now: Timestamp, join: &JoinRequest<'_>) -> Self {
         Self {
             member: Arc::new(with_canonical_addresses(join.member.clone())),
             reply: join.reply,

@@ -16,13 +16,13 @@ use crate::message::JoinRefusal;
 use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
-use super::Join;
+use super::JoinRequest;
 
 use std::time::Duration;
 
 /// Runs the checks that any member can make: cluster name, release, record, seed list and timing.
 //= docs/protocol.md#vw-11
-pub(super) fn of_request(facts: &Facts, join: &Join<'_>) -> Option<JoinRefusal> {
+pub(super) fn of_request(facts: &Facts, join: &JoinRequest<'_>) -> Option<JoinRefusal> {
     if join.cluster_name != facts.view.cluster_name() {
         return Some(JoinRefusal::ClusterName(facts.view.cluster_name().to_owned()));
     }

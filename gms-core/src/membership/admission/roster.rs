@@ -22,13 +22,13 @@ enum Key<'a> {
 /// A set of compatible members. It rejects the same joiners as [`clashes`](super::clashes), and
 /// copies of a spare replica.
 #[derive(Debug, Default)]
-pub(crate) struct Roster<'a> {
+pub(crate) struct JoinRoster<'a> {
     taken: BTreeSet<Key<'a>>,
     /// The versions that all speak; `None` without members.
     wire: Option<WireVersions>,
 }
 
-impl<'a> Roster<'a> {
+impl<'a> JoinRoster<'a> {
     /// The roster of members that are in one view already.
     pub(crate) fn of(members: impl Iterator<Item = &'a Member> + Clone) -> Self {
         let wire = members.clone().map(|member| member.wire).reduce(WireVersions::and);

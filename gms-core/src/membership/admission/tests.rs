@@ -38,7 +38,8 @@ impl World {
         let (reply, timing, seeds) =
             (ReplyHandle(now), TimingOverrides::default(), self.facts.view.seeds().clone());
         let from = self.host.unwrap_or(joiner.endpoint.addr);
-        let join = Join { from, reply, cluster_name: "test", member: joiner, timing: &timing, seeds: &seeds };
+        let join =
+            JoinRequest { from, reply, cluster_name: "test", member: joiner, timing: &timing, seeds: &seeds };
         self.with(now, |a, facts, out| a.handle_join(facts, join, redirect, out))
     }
 
@@ -302,7 +303,7 @@ fn every_member_refuses_joiners_of_other_clusters() {
         for redirect in [None, Some(stranger(0))] {
             let mut world = World::new(view_of(3));
             let (reply, joiner) = (ReplyHandle(1), member(9));
-            let join = Join { from: addr(9), reply, cluster_name, member: &joiner, timing, seeds };
+            let join = JoinRequest { from: addr(9), reply, cluster_name, member: &joiner, timing, seeds };
             world.with(1_000, |a, facts, out| a.handle_join(facts, join, redirect, out));
             assert_eq!(refusal_in(&world.out.drain()), expected);
         }
@@ -618,7 +619,7 @@ fn a_roster_finds_every_kind_of_clash() {
         Member { wire: WireVersions { oldest: WireVersion(7), newest: WireVersion(7) }, ..member(9) },
     ];
     let (view, fitting) = (view_of(3), member(9));
-    let mut roster = Roster::of(view.records());
+    let mut roster = JoinRoster::of(view.records());
     for joiner in &misfits {
         assert!(clashes(view.records(), joiner) && !roster.add(joiner), "{joiner:?}");
     }

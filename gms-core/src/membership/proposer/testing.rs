@@ -5,23 +5,23 @@ use std::hash::{Hash, Hasher};
 
 use crate::testing::*;
 
-use super::{Proposer, Stage};
+use super::{ProposalStage, Proposer};
 
 impl Hash for Proposer {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.highest.hash(state);
         match &self.stage {
-            Stage::Idle => 0_u8.hash(state),
-            Stage::AwaitingPromises { ballot, promised } => {
+            ProposalStage::Idle => 0_u8.hash(state),
+            ProposalStage::AwaitingPromises { ballot, promised } => {
                 (1_u8, ballot).hash(state);
                 for (member, accepted) in promised {
                     (member, accepted.as_ref().map(|(ballot, change)| (ballot, change.digest()))).hash(state);
                 }
             }
-            Stage::Promised { ballot, value } => {
+            ProposalStage::Promised { ballot, value } => {
                 (2_u8, ballot, value.as_ref().map(Change::digest)).hash(state);
             }
-            Stage::Accepting { ballot, change, accepted } => {
+            ProposalStage::Accepting { ballot, change, accepted } => {
                 (3_u8, ballot, change.digest(), accepted).hash(state);
             }
         }
@@ -32,10 +32,11 @@ impl Proposer {
     /// Whether this answer of `from` to the ballot under way would be the first.
     pub(crate) fn awaits(&self, from: &MemberId, answer: &FrameBody) -> bool {
         match (&self.stage, answer) {
-            (Stage::AwaitingPromises { ballot: mine, promised }, FrameBody::Promised { ballot, .. }) => {
-                mine == ballot && !promised.contains_key(from)
-            }
-            (Stage::Accepting { ballot: mine, accepted, .. }, FrameBody::Accepted { ballot, .. }) => {
+            (
+                ProposalStage::AwaitingPromises { ballot: mine, promised },
+                FrameBody::Promised { ballot, .. },
+            ) => mine == ballot && !promised.contains_key(from),
+            (ProposalStage::Accepting { ballot: mine, accepted, .. }, FrameBody::Accepted { ballot, .. }) => {
                 mine == ballot && !accepted.contains(from)
             }
             (_, FrameBody::Refused { ballot, .. }) => self.ballot() == Some(*ballot),

@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 
 use crate::diagnosis::mismatch::Mismatch;
-use crate::diagnosis::{OwnSettings, Stage, UNRESOLVED_ADVICE};
+use crate::diagnosis::{OwnSettings, ReplicaStage, UNRESOLVED_ADVICE};
 
 use super::report::{LoopbackName, ReplicaReport, Wait};
 
@@ -73,11 +73,11 @@ impl ReplicaReport {
     }
 
     /// Returns how far the replica has come, if it waits.
-    pub fn stage(&self) -> Option<Stage> {
+    pub fn stage(&self) -> Option<ReplicaStage> {
         Some(match self.waits_for.as_ref()? {
-            Wait::Joining(at) => Stage::Joining(*at),
-            Wait::Voters => Stage::VotersAnswer,
-            _ => Stage::Other,
+            Wait::Joining(at) => ReplicaStage::Joining(*at),
+            Wait::Voters => ReplicaStage::VotersAnswer,
+            _ => ReplicaStage::Other,
         })
     }
 

@@ -161,7 +161,7 @@ fn is_return(facts: &Facts, former: ClusterId) -> bool {
 
 /// A member of another cluster that acts.
 #[derive(Debug)]
-struct Outsider {
+struct ActingOutsider {
     lease: LastLease,
     /// Only a view shows it.
     name: Option<String>,
@@ -177,7 +177,7 @@ pub(crate) struct Newcomers {
     pub(crate) foreign: Token,
     pub(crate) lifted_to: Option<Token>,
     /// The members of other clusters that this one has seen as the coordinator.
-    outsiders: BTreeMap<SocketAddr, Outsider>,
+    outsiders: BTreeMap<SocketAddr, ActingOutsider>,
     unreported: Vec<LastLease>,
     reported: VecDeque<(Reunion, Timestamp)>,
 }
@@ -202,7 +202,7 @@ impl Newcomers {
             let known = self.outsiders.remove(&addr).filter(|it| it.lease.cluster == lease.cluster);
             let name = name.cloned().or_else(|| known?.name);
             if self.outsiders.len() < MEMBERS_MAX {
-                self.outsiders.insert(addr, Outsider { lease, name, seen_at: facts.now });
+                self.outsiders.insert(addr, ActingOutsider { lease, name, seen_at: facts.now });
             }
         };
         for (addr, Response { info, .. }) in discovery.all_working() {
@@ -223,7 +223,7 @@ impl Newcomers {
     /// Returns the largest token that a joiner may have used elsewhere, if its record names no lease.
     fn unnamed_token(&mut self, joiner: &Member, view: &View) -> Option<Token> {
         // We may have joined that very cluster since, or a newcomer may have got the address.
-        let is_joiner = |it: &Outsider| {
+        let is_joiner = |it: &ActingOutsider| {
             it.lease.cluster != view.cluster() && it.name.as_ref().is_none_or(|name| *name == joiner.name)
         };
         let seen = self

@@ -23,7 +23,7 @@ use crate::event::SeedAnswer;
 use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, Misfit, SendFailure};
 use crate::member::{ClusterId, canonical};
-use crate::membership::seed_table::{self, SeedTable, Tag};
+use crate::membership::seed_table::{self, PollTag, SeedTable};
 use crate::message::{Asked, ClusterInfo};
 use crate::seeds::{SEEDS_MAX, SeedName};
 use crate::time::Timestamp;
@@ -44,7 +44,7 @@ const MISSES_FOR_SILENCE: u32 = 4;
 
 /// The result of resolving all names of `--join any:` once.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Listing {
+pub struct DnsListing {
     /// Every address of every name.
     pub addresses: Vec<SocketAddr>,
     /// When the first of the lookups started.
@@ -53,7 +53,7 @@ pub struct Listing {
     pub unresolved: usize,
 }
 
-impl Listing {
+impl DnsListing {
     pub(crate) const fn is_complete(&self) -> bool {
         self.unresolved == 0
     }
@@ -71,7 +71,7 @@ pub(crate) struct Response {
 
 /// What is known of one address.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Peer {
+pub(super) struct DiscoveredPeer {
     pub(super) response: Option<Response>,
     /// When we last sent a request there and received it ourselves. The address is then another one of
     /// this host's, or belongs to a load balancer.
@@ -94,7 +94,7 @@ pub(super) struct Peer {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Request {
+struct DiscoveryRequest {
     nonce: Asked,
     to: SocketAddr,
     at: Timestamp,
@@ -113,9 +113,9 @@ pub(crate) struct Discovery {
     /// The address that this process advertises.
     pub(crate) own: SocketAddr,
     /// The newest listing, with sorted addresses, and when it arrived.
-    pub(super) listing: Option<(Listing, Timestamp)>,
-    pub(super) peers: BTreeMap<SocketAddr, Peer>,
-    requests: VecDeque<Request>,
+    pub(super) listing: Option<(DnsListing, Timestamp)>,
+    pub(super) peers: BTreeMap<SocketAddr, DiscoveredPeer>,
+    requests: VecDeque<DiscoveryRequest>,
     /// The cluster of this process's last view.
     pub(super) last_cluster: Option<ClusterId>,
     /// Since when any working cluster has been known.
@@ -156,7 +156,7 @@ impl Discovery {
     }
 
     /// Takes a new listing. Returns whether its addresses differ from the last one's.
-    pub(crate) fn handle_listing(&mut self, now: Timestamp, mut listing: Listing) -> bool {
+    pub(crate) fn handle_listing(&mut self, now: Timestamp, mut listing: DnsListing) -> bool {
         let addresses = &mut listing.addresses;
         addresses.iter_mut().for_each(|addr| *addr = canonical(*addr));
         // A name with both IP families lists each replica twice.
@@ -211,7 +211,7 @@ impl Discovery {
         self.requests = VecDeque::new();
     }
 
-    fn peer(&mut self, addr: SocketAddr) -> Option<&mut Peer> {
+    fn peer(&mut self, addr: SocketAddr) -> Option<&mut DiscoveredPeer> {
         let has_room = self.peers.len() < PEERS_MAX || self.peers.contains_key(&addr);
         (has_room && addr != self.own).then(|| self.peers.entry(addr).or_default())
     }
@@ -280,7 +280,7 @@ impl Discovery {
 
     pub(super) fn next_nonce(&mut self, now: Timestamp) -> Asked {
         let after_last = self.last_nonce.map(seed_table::next_nonce).unwrap_or_default();
-        *self.last_nonce.insert(Tag::Replicas.at(now).max(after_last))
+        *self.last_nonce.insert(PollTag::Replicas.at(now).max(after_last))
     }
 
     fn ask(&mut self, now: Timestamp, to: SocketAddr, table: &SeedTable, out: &mut Outbox) {
@@ -298,10 +298,10 @@ impl Discovery {
         if self.requests.len() == REQUESTS_MAX {
             self.requests.pop_front();
         }
-        self.requests.push_back(Request { nonce, to, at: now, on_stream, asker: None });
+        self.requests.push_back(DiscoveryRequest { nonce, to, at: now, on_stream, asker: None });
     }
 
-    fn request(&self, nonce: Asked) -> Option<Request> {
+    fn request(&self, nonce: Asked) -> Option<DiscoveryRequest> {
         let index = self.requests.binary_search_by_key(&nonce, |request| request.nonce).ok()?;
         Some(self.requests[index])
     }
@@ -339,7 +339,11 @@ impl Discovery {
         if let Some(request) = self.request(nonce)
             && let Some(peer) = self.peers.get_mut(&request.to)
         {
-            *peer = Peer { reached_self_at: Some(request.at), asked_at: peer.asked_at, ..Peer::default() };
+            *peer = DiscoveredPeer {
+                reached_self_at: Some(request.at),
+                asked_at: peer.asked_at,
+                ..DiscoveredPeer::default()
+            };
         }
     }
 
@@ -429,7 +433,7 @@ impl Discovery {
 
     /// Returns the listed addresses of processes that can't be in one cluster with this one.
     pub(super) fn mismatches(&self) -> Vec<SocketAddr> {
-        let differs = |peer: &Peer| match &peer.response {
+        let differs = |peer: &DiscoveredPeer| match &peer.response {
             Some(response) => !response.info.seeds.has_personal_seat(),
             None => peer.failure.as_ref().is_some_and(SeedAnswer::is_misfit),
         };
@@ -438,7 +442,7 @@ impl Discovery {
 
     /// Returns a few addresses and what each last answered, for the operator. Mismatches come first.
     pub(crate) fn summary(&self) -> Vec<(SeedName, SeedAnswer)> {
-        let answer = |peer: &Peer| match &peer.response {
+        let answer = |peer: &DiscoveredPeer| match &peer.response {
             Some(response) => seed_table::answer_of(&response.info),
             None if peer.reached_self_at.is_some() => SeedAnswer::ThisProcess,
             None => peer.failure.clone().unwrap_or(SeedAnswer::NoAnswer),

@@ -20,12 +20,12 @@ use crate::io::outbox::Outbox;
 use crate::membership::joiner::Joiner;
 use crate::message::ClusterInfo;
 use crate::model::token::Token;
-use crate::seeds::personal::Origin;
+use crate::seeds::personal::ListOrigin;
 use crate::seeds::{SeedList, SeedName, quorum};
 use crate::time::Timestamp;
 
 use super::discovery::Discovery;
-use super::order::{self, Order, OrderRequest};
+use super::order::{self, BootstrapOrder, OrderRequest};
 use super::report::{BootstrapError, BootstrapProgress, Wait};
 use super::roll_call::{self, RollCall};
 use super::{ReplicaSetup, unattended};
@@ -63,9 +63,9 @@ pub(crate) enum Permission {
 
 /// This process's progress towards a new cluster, over all its incarnations.
 #[derive(Debug, Default)]
-pub(crate) struct Founding {
+pub(crate) struct FoundingProgress {
     pub(crate) waits_for: Wait,
-    order: Option<Order>,
+    order: Option<BootstrapOrder>,
     /// The call that this process has made.
     call: Option<SeedList>,
     roll_call: Option<RollCall>,
@@ -77,7 +77,7 @@ pub(crate) struct Founding {
     pub(crate) alone_since: Option<Timestamp>,
 }
 
-impl Founding {
+impl FoundingProgress {
     /// Starts or renews an operator's order. `works_since` says whether a majority has heard this
     /// member since the given time.
     //= docs/protocol.md#rp-10
@@ -102,7 +102,7 @@ impl Founding {
     }
 
     /// Returns the order, if one stands that may found a cluster.
-    fn order(&self, now: Timestamp) -> Option<&Order> {
+    fn order(&self, now: Timestamp) -> Option<&BootstrapOrder> {
         self.order.as_ref().filter(|order| order.stands(now) && !order.has_seen_cluster)
     }
 
@@ -179,7 +179,7 @@ impl Founding {
         let dns_vouches = roll_call.is_some_and(|(it, lag)| it.is_complete_by_dns(lag, at.discovery));
         let is_complete =
             |it: &RollCall| it.is_complete_for_operator(at.now, at.timing.member_timeout, at.discovery);
-        let operator_vouches = self.order(at.now).is_some_and(Order::vouches)
+        let operator_vouches = self.order(at.now).is_some_and(BootstrapOrder::vouches)
             && self.roll_call.as_ref().is_some_and(is_complete);
         if self.call.is_some() {
             return if dns_vouches || operator_vouches { Permission::Found } else { Permission::Nothing };
@@ -264,7 +264,8 @@ impl Founding {
         let may_resume = has_majority || at.discovery.responses().any(|(_, it)| is_writing(&it.info));
         let vouched_at = self.roll_call.as_ref().and_then(|it| it.vouched_at).unwrap_or(Timestamp::ZERO);
         // Each new call gets its time, or two founders would outbid each other for ever.
-        let rival = self.roll_call.as_ref().filter(|it| it.list.origin() == Origin::Call).map(|it| it.since);
+        let rival =
+            self.roll_call.as_ref().filter(|it| it.list.origin() == ListOrigin::Call).map(|it| it.since);
         let is_ordered = self.order(at.now).is_some_and(|order| {
             let since = [order.awaited_dns_at, rival].into_iter().flatten().fold(order.since, Timestamp::max);
             order.vouches() && (!may_resume || order.renewed_at >= since.max(vouched_at) + t * DEFERENCE)
@@ -286,7 +287,7 @@ impl Founding {
         let by_dns = at.setup.trust_dns.is_some() && !is_ordered;
         if !mismatches.is_empty() {
             Wait::Mismatch(mismatches)
-        } else if let Some(wait) = self.order(at.now).and_then(Order::waits_for) {
+        } else if let Some(wait) = self.order(at.now).and_then(BootstrapOrder::waits_for) {
             wait
         } else if at.discovery.listed().is_empty() {
             Wait::Unresolved
@@ -321,7 +322,7 @@ fn working_cluster(at: Situation<'_>) -> Option<(Timestamp, Wait)> {
 
 /// Whether a cluster had this list, as opposed to a call or the list of a new process.
 fn has_voters(list: &SeedList) -> bool {
-    list.origin() == Origin::Cluster
+    list.origin() == ListOrigin::Cluster
 }
 
 /// Counts the seats of the list for which a process responds. A founder responds for its call's.

@@ -1,6 +1,6 @@
 //! Decides when to resolve the hosts of `--join any:`, and how old the answers are.
 //!
-//! Each name has one lookup at a time, and a round of lookups ends in a [`Listing`] of all addresses.
+//! Each name has one lookup at a time, and a round of lookups ends in a [`DnsListing`] of all addresses.
 //! A replica may found a cluster because of what a listing lacks. So an answer counts from the start
 //! of its lookup, and a failed lookup leaves no earlier answer in use.
 //!
@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
-use super::discovery::Listing;
+use super::discovery::DnsListing;
 
 /// How long the answers of a round wait for a slow name.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ pub struct LookupWork {
 }
 
 #[derive(Debug)]
-struct Host {
+struct HostLookup {
     name: SeedName,
     /// When the running lookup started.
     running_since: Option<Timestamp>,
@@ -46,7 +46,7 @@ struct Host {
     last: Option<(Timestamp, Answer)>,
 }
 
-impl Host {
+impl HostLookup {
     fn found(&self) -> Option<(Timestamp, &[SocketAddr])> {
         let (started_at, answer) = self.last.as_ref()?;
         Some((*started_at, answer.as_ref().ok()?))
@@ -77,7 +77,7 @@ impl Host {
 /// The lookups of one process, over all its incarnations.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
-    hosts: Vec<Host>,
+    hosts: Vec<HostLookup>,
     round_at: Option<Timestamp>,
     /// Whether there are answers that no listing has had.
     has_news: bool,
@@ -85,13 +85,13 @@ pub(crate) struct Lookups {
 
 impl Lookups {
     pub(crate) fn new(names: &[SeedName]) -> Self {
-        let host = |name| Host { name, running_since: None, arrived: None, last: None };
+        let host = |name| HostLookup { name, running_since: None, arrived: None, last: None };
         Self { hosts: names.iter().cloned().map(host).collect(), ..Self::default() }
     }
 
     /// Returns every address of every name.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
-        self.hosts.iter().filter_map(Host::found).flat_map(|(_, found)| found).copied().collect()
+        self.hosts.iter().filter_map(HostLookup::found).flat_map(|(_, found)| found).copied().collect()
     }
 
     /// Returns the names whose last lookup failed.
@@ -127,7 +127,7 @@ impl Lookups {
         now: Timestamp,
         interval: Duration,
         work: &mut LookupWork,
-    ) -> Option<Listing> {
+    ) -> Option<DnsListing> {
         for host in &mut self.hosts {
             self.has_news |= host.collect(now, work);
         }
@@ -140,8 +140,8 @@ impl Lookups {
             return None;
         }
         self.has_news = false;
-        let starts = self.hosts.iter().filter_map(Host::found).map(|(started_at, _)| started_at);
-        Some(Listing {
+        let starts = self.hosts.iter().filter_map(HostLookup::found).map(|(started_at, _)| started_at);
+        Some(DnsListing {
             addresses: self.addresses(),
             started_at: starts.chain(self.round_at).min()?,
             unresolved: self.hosts.iter().filter(|host| host.found().is_none()).count(),

@@ -19,7 +19,7 @@ use crate::time::Timestamp;
 use super::ReplicaSetup;
 use super::discovery::Discovery;
 use super::lookups::USUAL_DNS_LAG;
-use super::report::{BootstrapError, BootstrapProgress, Doubts, Wait};
+use super::report::{BootstrapError, BootstrapProgress, ClusterDoubts, Wait};
 
 /// An order lapses this long after its last renewal. It vouches only for now.
 const LASTS: Duration = Duration::from_secs(3);
@@ -42,7 +42,7 @@ pub struct OrderRequest {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Order {
+pub(super) struct BootstrapOrder {
     pub(super) since: Timestamp,
     pub(super) renewed_at: Timestamp,
     /// When it last had to wait for DNS. Other replicas could not find each other before that either.
@@ -59,7 +59,7 @@ pub(super) struct Order {
     was_listed: bool,
     survey: Survey,
     /// What the operator was told, and from when a renewal accepts it.
-    shown: Option<(Doubts, Timestamp)>,
+    shown: Option<(ClusterDoubts, Timestamp)>,
 }
 
 /// How far the order has come in finding out who is there.
@@ -68,14 +68,14 @@ enum Survey {
     #[default]
     Asking,
     AwaitsDns,
-    Done(Doubts),
+    Done(ClusterDoubts),
 }
 
 /// Gives or renews the order in `slot`. `works_since` says whether a majority has heard this member
 /// since the given time.
 //= docs/protocol.md#rp-10
 pub(super) fn handle_request(
-    slot: &mut Option<Order>,
+    slot: &mut Option<BootstrapOrder>,
     (now, t): (Timestamp, Duration),
     request: &OrderRequest,
     waits_for: &Wait,
@@ -91,7 +91,8 @@ pub(super) fn handle_request(
         ));
     }
     if !request.is_renewal {
-        slot.get_or_insert_with(|| Order { since: now, ..Order::default() }).begin(now, t, request);
+        slot.get_or_insert_with(|| BootstrapOrder { since: now, ..BootstrapOrder::default() })
+            .begin(now, t, request);
     }
     let Some(mut order) = slot.take_if(|order| order.lost == request.lost) else {
         // Two commands may share an order, and the other one has taken its result.
@@ -126,7 +127,7 @@ pub(super) fn handle_request(
     Ok(BootstrapProgress::Waiting(slot.insert(order).waits_for().unwrap_or_else(|| waits_for.clone())))
 }
 
-impl Order {
+impl BootstrapOrder {
     pub(super) fn stands(&self, now: Timestamp) -> bool {
         now < self.renewed_at + LASTS || self.must_finish && now < self.fails_at
     }
@@ -182,13 +183,13 @@ impl Order {
             && discovery.has_tried_other_family()
             && others.all(|peer| peer.response.as_ref().is_some_and(|response| response.asked_at >= since))
         {
-            Survey::Done(Doubts { silent: discovery.silent(), is_unlisted: !self.was_listed })
+            Survey::Done(ClusterDoubts { silent: discovery.silent(), is_unlisted: !self.was_listed })
         } else {
             Survey::Asking
         };
-        if self.survey == Survey::Done(Doubts::default()) && self.awaited_dns_at.is_none() {
+        if self.survey == Survey::Done(ClusterDoubts::default()) && self.awaited_dns_at.is_none() {
             // There is nothing to tell the operator, so the order needs no renewal.
-            self.shown.get_or_insert_with(|| (Doubts::default(), since));
+            self.shown.get_or_insert_with(|| (ClusterDoubts::default(), since));
         }
         if let Some((shown, _)) = &mut self.shown {
             // That replica was not off after all, so its next silence needs the operator's word again.
@@ -212,7 +213,7 @@ impl Order {
         match (&self.survey, &self.shown) {
             _ if self.has_seen_cluster => None,
             (Survey::AwaitsDns, _) => Some(Wait::DnsLag),
-            (_, Some((doubts, from))) if self.renewed_at < *from && *doubts != Doubts::default() => {
+            (_, Some((doubts, from))) if self.renewed_at < *from && *doubts != ClusterDoubts::default() => {
                 Some(Wait::LastChance(doubts.clone()))
             }
             _ => None,

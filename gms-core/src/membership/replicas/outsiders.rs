@@ -48,7 +48,7 @@ enum Conduct {
 
 /// Why an address has lost its member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Fate {
+enum AddressFate {
     Retired,
     /// It fell silent together with half of the members.
     Unreached,
@@ -58,7 +58,7 @@ enum Fate {
 #[derive(Debug, Default)]
 pub(crate) struct Fates {
     view: Option<Arc<View>>,
-    by_address: BTreeMap<SocketAddr, Fate>,
+    by_address: BTreeMap<SocketAddr, AddressFate>,
     /// Whether this process founded the cluster, which has never had most of the listed hosts.
     is_minority: bool,
 }
@@ -72,14 +72,14 @@ impl Fates {
         };
         // They have been replaced, so a later scale-down must not make them half again.
         if old.len() > self.unreached().len() {
-            self.by_address.retain(|_, fate| *fate != Fate::Unreached);
+            self.by_address.retain(|_, fate| *fate != AddressFate::Unreached);
         }
         let gone = old.records_apart_from(view).filter(|it| !view.contains(&it.id));
         for member in gone.filter(|it| left_as_planned(it, changes)) {
-            self.by_address.insert(canonical(member.endpoint.addr), Fate::Retired);
+            self.by_address.insert(canonical(member.endpoint.addr), AddressFate::Retired);
             // The other listed hosts may have retired before this process started.
             for addr in listed.iter().filter(|_| view.len() == 1) {
-                self.by_address.entry(*addr).or_insert(Fate::Retired);
+                self.by_address.entry(*addr).or_insert(AddressFate::Retired);
             }
         }
         for member in view.records_apart_from(&old) {
@@ -92,11 +92,15 @@ impl Fates {
 
     /// Notes the members that fell silent together with half of all.
     pub(crate) fn add_unreached<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
-        self.by_address.extend(members.map(|it| (canonical(it.endpoint.addr), Fate::Unreached)));
+        self.by_address.extend(members.map(|it| (canonical(it.endpoint.addr), AddressFate::Unreached)));
     }
 
     fn unreached(&self) -> Vec<SocketAddr> {
-        self.by_address.iter().filter(|(_, fate)| **fate == Fate::Unreached).map(|(addr, _)| *addr).collect()
+        self.by_address
+            .iter()
+            .filter(|(_, fate)| **fate == AddressFate::Unreached)
+            .map(|(addr, _)| *addr)
+            .collect()
     }
 }
 
@@ -140,7 +144,7 @@ impl OutsiderLog {
                 continue;
             }
             let fate = fates.by_address.get(&addr).copied();
-            if fate == Some(Fate::Retired) {
+            if fate == Some(AddressFate::Retired) {
                 self.found.retired.push(addr);
                 continue;
             }
@@ -152,7 +156,7 @@ impl OutsiderLog {
             long_silent += usize::from(conduct == Conduct::Silent && has_lasted(since) && is_from_dns());
             let is_split = fates.is_minority && long_silent >= facts.view.len();
             // Without a wait, or status would turn healthy when the followers drop these members.
-            let is_cut_off = fate == Some(Fate::Unreached)
+            let is_cut_off = fate == Some(AddressFate::Unreached)
                 && conduct == Conduct::Silent
                 && unreached.len() >= facts.view.len();
             self.found.is_overdue |= lists_others && (stays_alone || is_split) || is_cut_off;

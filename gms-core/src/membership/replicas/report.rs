@@ -90,7 +90,7 @@ impl fmt::Display for LoopbackName {
 pub struct Census {
     pub(crate) hosts: AnyOf,
     pub(crate) answering: Vec<SocketAddr>,
-    pub(crate) doubts: Doubts,
+    pub(crate) doubts: ClusterDoubts,
 }
 
 impl fmt::Display for Census {
@@ -115,7 +115,7 @@ impl fmt::Display for Census {
 
 /// The signs that a cluster may work out of this replica's reach.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Doubts {
+pub struct ClusterDoubts {
     /// The known addresses at which no replica answers, sorted.
     pub(crate) silent: Vec<SocketAddr>,
     /// Whether `--join` omits this replica, and so perhaps others.
@@ -165,7 +165,7 @@ pub enum Wait {
     /// An operator's bootstrap gives DNS time to list this replica.
     DnsLag,
     /// An operator's bootstrap goes ahead despite these doubts, unless it is interrupted now.
-    LastChance(Doubts),
+    LastChance(ClusterDoubts),
     /// A cluster is about to start. The replicas at these addresses have not agreed yet.
     RollCall(Vec<SocketAddr>),
     /// A members-only cluster starts by itself, once no working one has answered for long enough.
@@ -190,7 +190,7 @@ impl fmt::Display for Wait {
                 "the cluster at {at} may be another site's: it has none of this replica's voters, and --join mostly leads elsewhere"
             ),
             Self::DnsLag => f.write_str("the bootstrap waits for DNS to list this replica"),
-            Self::LastChance(Doubts { silent, is_unlisted }) => {
+            Self::LastChance(ClusterDoubts { silent, is_unlisted }) => {
                 let silent = (!silent.is_empty()).then(|| format!("no replica answers at {}", named(silent)));
                 let unlisted =
                     is_unlisted.then(|| "--join does not lead to this replica, so it may omit others".into());

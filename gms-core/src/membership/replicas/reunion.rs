@@ -31,8 +31,8 @@ use crate::view::{View, ViewId};
 
 use super::ReplicaStep;
 use super::discovery::{Discovery, cluster_of};
-use obstacle::{Obstacle, most_voters};
-use schedules::Schedules;
+use obstacle::{ReunionObstacle, most_voters};
+use schedules::CopiedSchedules;
 
 /// How many clusters a coordinator meets at once. Each holds a view.
 const OTHERS_MAX: usize = 16;
@@ -52,7 +52,7 @@ pub struct Meeting {
     /// Whether the other cluster is the one that should end.
     pub is_younger: bool,
     /// What keeps the two apart, unless they are about to reunite.
-    pub obstacle: Option<Obstacle>,
+    pub obstacle: Option<ReunionObstacle>,
 }
 
 /// Another working cluster.
@@ -63,18 +63,18 @@ struct Other {
     is_found: bool,
     /// Until when its coordinator wants our view, because its discovery leads here.
     asks_until: Timestamp,
-    shown: Option<Shown>,
-    obstacle: Option<Obstacle>,
+    shown: Option<ShownCluster>,
+    obstacle: Option<ReunionObstacle>,
     /// When the meeting began, or the two views last showed an obstacle.
     hopeful_since: Timestamp,
     send_at: Timestamp,
     probe: Probe,
-    schedules: Schedules,
+    schedules: CopiedSchedules,
 }
 
 /// The view that the other coordinator has sent last.
 #[derive(Debug)]
-struct Shown {
+struct ShownCluster {
     view: View,
     until: Timestamp,
     /// Whether its startup grace period was over.
@@ -114,7 +114,7 @@ impl Reunions {
             hopeful_since: facts.now,
             send_at: facts.now,
             probe: Probe::default(),
-            schedules: Schedules::default(),
+            schedules: CopiedSchedules::default(),
         };
         (has_room && cluster != facts.view.cluster()).then(|| self.0.entry(cluster).or_insert_with(new))
     }
@@ -135,7 +135,7 @@ impl Reunions {
                 {
                     other.coordinator = view.coordinator().endpoint;
                     other.shown =
-                        Some(Shown { view: View::clone(view), until, acts: startup_grace.is_zero() });
+                        Some(ShownCluster { view: View::clone(view), until, acts: startup_grace.is_zero() });
                 }
             }
             FrameBody::ViewRequest { .. } => {
@@ -254,10 +254,12 @@ impl Reunions {
         let mut responses = discovery.all_working().filter(|(_, it)| cluster_of(&it.info) == Some(cluster));
         let is_stale = responses.all(|(_, it)| facts.now.since(it.asked_at) >= fresh_for);
         let obstacle = match other {
-            None => is_fixed.then_some(Obstacle::FixedSeeds),
+            None => is_fixed.then_some(ReunionObstacle::FixedSeeds),
             Some(it) if it.shown.is_none() && is_stale => None,
-            Some(it) if it.shown.is_none() => it.has_hoped_for(facts, FRESH_FOR).then_some(Obstacle::NoView),
-            Some(it) if it.has_hoped_for(facts, STUCK_AFTER) => Some(Obstacle::Unreachable),
+            Some(it) if it.shown.is_none() => {
+                it.has_hoped_for(facts, FRESH_FOR).then_some(ReunionObstacle::NoView)
+            }
+            Some(it) if it.has_hoped_for(facts, STUCK_AFTER) => Some(ReunionObstacle::Unreachable),
             Some(it) => it.obstacle.clone(),
         };
         Meeting { cluster, is_younger: facts.view.cluster().is_older_than(cluster), obstacle }
@@ -284,7 +286,7 @@ impl Other {
         if self.is_found {
             out.frame_to(to, ShortId::default(), FrameBody::ViewRequest { held: ViewId::NONE });
         }
-        if let (Some(Shown { view, .. }), None) = (&self.shown, &self.obstacle)
+        if let (Some(ShownCluster { view, .. }), None) = (&self.shown, &self.obstacle)
             && view.cluster().is_older_than(facts.view.cluster())
         {
             if facts.now >= self.probe.until {

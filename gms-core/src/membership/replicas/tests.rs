@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::membership::seed_table::SeedTable;
 use crate::testing::*;
 
-use super::discovery::{Discovery, Listing};
+use super::discovery::{Discovery, DnsListing};
 
 const T: Duration = Duration::from_secs(1);
 
@@ -38,9 +38,9 @@ fn table() -> SeedTable {
     SeedTable::new(&member(0), "test", &SeedList::placeholder(), None)
 }
 
-fn listing(started_ms: u64, hosts: &[u8]) -> Listing {
+fn listing(started_ms: u64, hosts: &[u8]) -> DnsListing {
     let addresses = hosts.iter().copied().map(addr).collect();
-    Listing { addresses, started_at: at(started_ms), unresolved: hosts.is_empty().into() }
+    DnsListing { addresses, started_at: at(started_ms), unresolved: hosts.is_empty().into() }
 }
 
 /// Returns the nonce of the datagram to each address.

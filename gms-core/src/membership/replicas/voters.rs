@@ -32,7 +32,7 @@ const PROBATION: u32 = 12;
 
 /// What the member's other parts know, for one plan.
 #[derive(Clone, Copy)]
-pub(crate) struct Findings<'a> {
+pub(crate) struct VoterFindings<'a> {
     /// Whether this member is the coordinator, or stands in for it.
     pub(crate) is_acting: bool,
     /// Whether a silent member waits for the votes that remove it.
@@ -150,7 +150,7 @@ impl Voters {
 
     /// Makes a new plan, and sends its offers.
     //= docs/protocol.md#rp-6
-    pub(crate) fn plan(&mut self, facts: &Facts, findings: Findings<'_>, out: &mut Outbox) {
+    pub(crate) fn plan(&mut self, facts: &Facts, findings: VoterFindings<'_>, out: &mut Outbox) {
         let (view, now, timing) = (&*facts.view, facts.now, facts.timing());
         let undone_since = self.undone_since.take();
         (self.step, self.releases_leavers, self.due) = (None, false, None);

@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::diagnosis::lists::Lists;
+use crate::diagnosis::lists::SeedLists;
 use crate::diagnosis::{Advice, Clues};
 use crate::event::SeedAnswer;
 use crate::member::Member;
@@ -83,7 +83,7 @@ impl SeedTable {
     }
 
     fn compare_lists(&self, now: Timestamp, me: &Member) -> Option<Advice> {
-        let lists = Lists {
+        let lists = SeedLists {
             own: &self.list,
             is_listed: me.seat.is_some(),
             is_stored: me.stores_seeds() && self.list.is_decided(),

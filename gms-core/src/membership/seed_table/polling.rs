@@ -338,13 +338,13 @@ impl SeedTable {
 
 /// The low bits of a request's timestamp, which hold the seed's index instead.
 const SEAT_BITS: u64 = 0xf;
-/// How many seeds those bits can name. The last index is also [`Tag::Replicas`], but a replica polls
+/// How many seeds those bits can name. The last index is also [`PollTag::Replicas`], but a replica polls
 /// no seeds beyond its list.
-pub(super) const SEATS_POLLED_MAX: usize = Tag::Clock as usize;
+pub(super) const SEATS_POLLED_MAX: usize = PollTag::Clock as usize;
 
 /// What a request carries in place of a seed's index, if it asks no seed of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Tag {
+pub(crate) enum PollTag {
     /// A replica looks for others.
     Replicas = 13,
     /// A member asks for a voter's wall clock.
@@ -353,9 +353,9 @@ pub(crate) enum Tag {
     ClockAfterStep = 15,
 }
 
-const _: () = assert!(SEEDS_MAX <= Tag::Replicas as usize && Tag::ClockAfterStep as u64 <= SEAT_BITS);
+const _: () = assert!(SEEDS_MAX <= PollTag::Replicas as usize && PollTag::ClockAfterStep as u64 <= SEAT_BITS);
 
-impl Tag {
+impl PollTag {
     /// Packs a send time and this tag.
     pub(crate) fn at(self, now: Timestamp) -> Asked {
         asked(now, self as usize)

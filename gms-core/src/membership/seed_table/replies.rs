@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::outsider::Reply;
+use crate::diagnosis::outsider::JoinReply;
 use crate::event::SeedAnswer;
 use crate::time::Timestamp;
 
@@ -10,16 +10,16 @@ use super::SeedTable;
 
 impl SeedTable {
     /// Returns each resolved seed's address, and who answers there.
-    pub(crate) fn replies(&self, now: Timestamp) -> Vec<(SocketAddr, Reply<'_>)> {
+    pub(crate) fn replies(&self, now: Timestamp) -> Vec<(SocketAddr, JoinReply<'_>)> {
         let mut replies = Vec::new();
         for seed in self.polled().filter(|seed| !seed.name.is_personal()) {
             let Some(addr) = seed.addr else { continue };
             let answer = seed.status(now);
             let reply = match &seed.heard {
-                _ if self.own_name() == Some(&seed.name) || self.leads_here(seed) => Reply::ThisProcess,
-                _ if answer.is_misfit() => Reply::Misfit,
-                Some(heard) if answer != SeedAnswer::NoAnswer => Reply::Peer(&heard.info),
-                _ => Reply::Nobody,
+                _ if self.own_name() == Some(&seed.name) || self.leads_here(seed) => JoinReply::ThisProcess,
+                _ if answer.is_misfit() => JoinReply::Misfit,
+                Some(heard) if answer != SeedAnswer::NoAnswer => JoinReply::Peer(&heard.info),
+                _ => JoinReply::Nobody,
             };
             replies.push((addr, reply));
         }

@@ -26,7 +26,7 @@ pub(super) enum Stance {
 
 /// Why the process has asked the responder.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Source {
+enum QuestionSource {
     /// The list in use has it, or a `--join` that is distant from that list.
     Listed,
     /// Only a `--join` that is near the list in use has it.
@@ -48,7 +48,7 @@ enum Condition {
 /// All that the decision depends on.
 #[derive(Clone, Copy, Debug)]
 struct Case {
-    source: Source,
+    source: QuestionSource,
     cluster: Condition,
     /// Whether its `--join` or the list in use gives it a seat.
     may_found: bool,
@@ -65,7 +65,7 @@ struct Case {
 //= docs/protocol.md#st-24
 const fn decide(case: Case) -> Stance {
     use Condition::{Broken, Unknown};
-    use Source::{Caller, RetiredSeed};
+    use QuestionSource::{Caller, RetiredSeed};
     use Stance::{Follow, Ignore, Wait};
 
     match case {
@@ -105,7 +105,7 @@ impl SeedTable {
     }
 
     /// Returns `None` if the response is to no row of this table, or from a stranger.
-    fn source_of(&self, info: &ClusterInfo) -> Option<Source> {
+    fn source_of(&self, info: &ClusterInfo) -> Option<QuestionSource> {
         if time_of(info.asked) < self.numbered_at {
             return None;
         }
@@ -113,15 +113,15 @@ impl SeedTable {
         let outsiders = self.outsider_numbers();
         if row < outsiders.end {
             let is_retired = outsiders.contains(&row) && !self.has_distant_join();
-            return Some(if is_retired { Source::RetiredSeed } else { Source::Listed });
+            return Some(if is_retired { QuestionSource::RetiredSeed } else { QuestionSource::Listed });
         }
         let caller = self.callers.get(row - outsiders.end)?;
-        (!caller.is_stranger).then_some(Source::Caller)
+        (!caller.is_stranger).then_some(QuestionSource::Caller)
     }
 }
 
-fn condition(source: Source, info: &ClusterInfo) -> Condition {
-    let is_caller = source == Source::Caller;
+fn condition(source: QuestionSource, info: &ClusterInfo) -> Condition {
+    let is_caller = source == QuestionSource::Caller;
     let has_seat = info.seat.is_some();
     let has_sole_voter = info.seeds.len() == 1;
     // After a sole voter's restart, its guests report a working cluster until their leases end.

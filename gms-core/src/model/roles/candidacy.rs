@@ -58,13 +58,13 @@ pub struct Report {
     pub crontab: Option<Arc<CrontabReport>>,
     /// What `gms` knows about the job on its host.
     #[serde(skip)]
-    pub findings: Findings,
+    pub findings: JobFindings,
 }
 
 /// What `gms` knows about a job on its host. Rules read this, and people read [`Report::detail`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
-pub struct Findings {
+pub struct JobFindings {
     /// One bit for each [`Trouble`].
     pub(crate) troubles: u32,
     /// The user who runs the job, if its line names none.
@@ -73,7 +73,7 @@ pub struct Findings {
     pub crontab_version: Option<u32>,
 }
 
-impl Findings {
+impl JobFindings {
     pub(crate) const NONE: Self = Self { troubles: 0, user: None, crontab_version: None };
 
     /// Whether the host has this trouble.
@@ -146,7 +146,7 @@ impl Candidacy {
             failing: false,
             stopped: false,
             crontab: None,
-            findings: Findings::NONE,
+            findings: JobFindings::NONE,
         },
     };
 

@@ -14,7 +14,7 @@ use crate::model::token::Token;
 use super::job::Progress;
 use super::options::RoleOptions;
 use super::refusals::ClaimError;
-use super::request::Kind;
+use super::request::RequestKind;
 use super::secret::TurnSecret;
 
 /// Identifies a claim (a client's registration for a role). The caller of
@@ -27,7 +27,7 @@ pub struct ClaimId(pub u64);
 pub struct ClaimRequest {
     pub(crate) name: String,
     pub(crate) shards: Option<u16>,
-    pub(crate) kind: Kind,
+    pub(crate) kind: RequestKind,
     pub(crate) waits: bool,
     pub(crate) options: RoleOptions,
 }
@@ -35,13 +35,13 @@ pub struct ClaimRequest {
 impl ClaimRequest {
     /// Asks for a role. After each turn, the client waits for another.
     pub fn role(name: impl Into<String>) -> Self {
-        let kind = Kind { is_client: true, is_lock: false };
+        let kind = RequestKind { is_client: true, is_lock: false };
         Self { name: name.into(), shards: None, kind, waits: true, options: RoleOptions::new() }
     }
 
     /// Asks for one turn, after the members that have waited longer.
     pub fn lock(name: impl Into<String>) -> Self {
-        Self { kind: Kind { is_client: true, is_lock: true }, ..Self::role(name) }
+        Self { kind: RequestKind { is_client: true, is_lock: true }, ..Self::role(name) }
     }
 
     /// Asks for a share of the `count` roles `group/0`, `group/1` and so on.
@@ -81,7 +81,7 @@ impl ClaimRequest {
     /// A lock for a task of the member's own process, which needs no renewals and dies with it.
     #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn own_lock(name: impl Into<String>) -> Self {
-        Self { kind: Kind { is_client: false, is_lock: true }, ..Self::role(name) }
+        Self { kind: RequestKind { is_client: false, is_lock: true }, ..Self::role(name) }
     }
 }
 

@@ -85,7 +85,7 @@ pub(crate) struct FileId {
 
 /// Where a job's line was last seen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Origin {
+pub(crate) struct LineOrigin {
     pub(crate) crontab: u32,
     pub(crate) version: u32,
     pub(crate) file: FileId,
@@ -100,9 +100,9 @@ impl Files {
 }
 
 impl CrontabReport {
-    pub(crate) const fn origin(&self) -> Option<Origin> {
+    pub(crate) const fn origin(&self) -> Option<LineOrigin> {
         let Part::Line(file, _) = self.part else { return None };
-        Some(Origin { crontab: self.crontab, version: self.version, file })
+        Some(LineOrigin { crontab: self.crontab, version: self.version, file })
     }
 
     pub(crate) const fn content(&self) -> Option<u32> {

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::token::Token;
 
-use super::crontab::{Generation, Hold, Hosts, Listing, Origin};
+use super::crontab::{Generation, Hold, Hosts, LineOrigin, Listing};
 
 pub(crate) use orders::OrderStamps;
 
@@ -59,7 +59,7 @@ pub struct JobRecord {
     pub(crate) generation: Option<Generation>,
     /// What a snapshot of 0.1.4 has instead: the file and version that last had the job's line.
     #[serde(skip)]
-    pub(crate) origin: Option<Origin>,
+    pub(crate) origin: Option<LineOrigin>,
     /// For the role that stands for a whole crontab: its hosts.
     #[serde(skip)]
     pub(crate) hosts: Option<Box<Hosts>>,
@@ -284,12 +284,12 @@ pub struct Gap {
 
 /// A failed attempt that is to be repeated.
 ///
-/// The owner requests a delay, in an [`Action`]. The cluster adds its own time, and stores the due time
+/// The owner requests a delay, in an [`EntryAction`]. The cluster adds its own time, and stores the due time
 /// in the job's [`Progress`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Retry {
-    /// A time in a [`Progress`], but a delay in an [`Action`]. Read it with [`Self::due_ms`] or
+    /// A time in a [`Progress`], but a delay in an [`EntryAction`]. Read it with [`Self::due_ms`] or
     /// [`Self::delay_ms`].
     pub at_ms: u64,
     /// How the last attempt ended. It is the run's outcome if a newer slot comes first.
@@ -297,18 +297,18 @@ pub struct Retry {
 }
 
 impl Retry {
-    /// Creates a retry of an attempt that ended with `outcome`. In an [`Action`], `at_ms` is the
+    /// Creates a retry of an attempt that ended with `outcome`. In an [`EntryAction`], `at_ms` is the
     /// delay.
     pub const fn new(at_ms: u64, outcome: Outcome) -> Self {
         Self { at_ms, outcome }
     }
 
-    /// Creates the retry of an [`Action`], which asks to wait for `delay_ms`.
+    /// Creates the retry of an [`EntryAction`], which asks to wait for `delay_ms`.
     pub(crate) const fn after(delay_ms: u64, outcome: Outcome) -> Self {
         Self::new(delay_ms, outcome)
     }
 
-    /// Turns the retry of an [`Action`] into that of a [`Progress`], whose delay starts at `now_ms`.
+    /// Turns the retry of an [`EntryAction`] into that of a [`Progress`], whose delay starts at `now_ms`.
     const fn scheduled_from(self, now_ms: u64) -> Self {
         Self::new(now_ms.saturating_add(self.delay_ms()), self.outcome)
     }
@@ -319,7 +319,7 @@ impl Retry {
     }
 
     /// Returns how long the next attempt waits once the cluster has the entry, for the retry of an
-    /// [`Action`].
+    /// [`EntryAction`].
     pub const fn delay_ms(&self) -> u64 {
         self.at_ms
     }
@@ -485,7 +485,7 @@ pub struct Entry {
     /// repeating it is harmless.
     pub after: Token,
     /// The change to make to the progress.
-    pub action: Action,
+    pub action: EntryAction,
     /// The notices up to this number are delivered.
     #[serde(skip)]
     pub noticed: u32,
@@ -497,7 +497,7 @@ pub struct Entry {
 impl Entry {
     /// Creates an entry in which the owner of `turn` applies `action` to version `after` of the
     /// progress.
-    pub const fn new(turn: Token, after: Token, action: Action) -> Self {
+    pub const fn new(turn: Token, after: Token, action: EntryAction) -> Self {
         Self { turn, after, action, noticed: 0, took_ms: None }
     }
 
@@ -507,14 +507,14 @@ impl Entry {
             return (self.turn, self.after) < (other.turn, other.after);
         }
         // A skip during a run keeps the version, so it ties with the run's result, which is later.
-        matches!(self.action, Action::Skip { .. }) && other.action.is_result()
+        matches!(self.action, EntryAction::Skip { .. }) && other.action.is_result()
     }
 }
 
 /// What an [`Entry`] does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
-pub enum Action {
+pub enum EntryAction {
     /// Announces the next scheduled time, if there is one.
     Announce(Option<u64>),
     /// Starts a newer slot, or retries one that an earlier turn left running.
@@ -548,7 +548,7 @@ pub enum Action {
     Stop,
 }
 
-impl Action {
+impl EntryAction {
     /// Returns the slot that must be due before this action applies.
     pub(crate) const fn due_ms(self) -> Option<u64> {
         match self {

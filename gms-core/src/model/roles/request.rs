@@ -94,7 +94,7 @@ impl RoleRequest {
 
 /// What a request is for. The default is a job of the member's own process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Kind {
+pub(crate) struct RequestKind {
     /// Whether the work runs in a *client*: a separate process that takes roles through the member,
     /// and may outlive it.
     pub(crate) is_client: bool,

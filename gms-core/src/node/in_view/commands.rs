@@ -22,7 +22,7 @@ use crate::time::Timestamp;
 use crate::view::Expelled;
 use crate::wire::WireVersions;
 
-use super::{End, InView};
+use super::{InView, MembershipEnd};
 
 impl InView {
     pub(in crate::node) fn handle_command(&mut self, command: Command, out: &mut Outbox) {
@@ -32,7 +32,7 @@ impl InView {
                 self.request_seat();
             }
             Command::Leave => self.leave(out),
-            Command::Abort => self.end = Some(End::Stop(StopReason::Aborted)),
+            Command::Abort => self.end = Some(MembershipEnd::Stop(StopReason::Aborted)),
             Command::Suspect { member } => self.health.handle_command_suspect(&self.facts, member, out),
             Command::Check { token, member } => {
                 self.health.handle_command_check(&self.facts, member, token, out);
@@ -135,7 +135,7 @@ impl InView {
     fn recover(&mut self, lost: &[SeedName]) {
         if let Ok(list) = self.list_without(lost) {
             self.past.seeds = Some(list);
-            self.end = Some(End::Excluded(self.facts.view.id(), ExclusionCause::Recovered));
+            self.end = Some(MembershipEnd::Excluded(self.facts.view.id(), ExclusionCause::Recovered));
         }
     }
 
@@ -161,7 +161,7 @@ impl InView {
     /// Stops a leaving member that no view can remove, because the majority ends with it or before it.
     pub(super) fn stop_if_needed(&mut self, out: &mut Outbox) {
         if self.leaving.stop_if_needed(&self.facts, out) {
-            self.end = Some(End::Stop(StopReason::Left));
+            self.end = Some(MembershipEnd::Stop(StopReason::Left));
         }
     }
 

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use crate::io::outbox::Outbox;
 use crate::io::{Input, ReplyHandle};
 use crate::member::{MemberId, canonical};
-use crate::membership::admission::{AfterJoin, Join};
+use crate::membership::admission::{AfterJoin, JoinRequest};
 use crate::membership::seed_table::Channel;
 use crate::message::{Asked, ClusterInfo, DatagramBody, FrameBody, Header, Membership};
 use crate::view::ViewId;
@@ -99,7 +99,7 @@ impl InView {
             }
             FrameBody::Coordinator(info) => self.handle_coordinator(info, Channel::Stream),
             FrameBody::Join { cluster_name, member, timing, seeds } => {
-                self.handle_join(Join { from, reply, cluster_name, member, timing, seeds }, out);
+                self.handle_join(JoinRequest { from, reply, cluster_name, member, timing, seeds }, out);
             }
             FrameBody::JoinRefused { .. } | FrameBody::Admitted { .. } => {}
             _ => return false,
@@ -127,7 +127,7 @@ impl InView {
     }
 
     //= docs/protocol.md#vw-11
-    fn handle_join(&mut self, join: Join<'_>, out: &mut Outbox) {
+    fn handle_join(&mut self, join: JoinRequest<'_>, out: &mut Outbox) {
         let (reply, member) = (join.reply, join.member);
         // Only the coordinator, or the voter that stands in for it, admits joiners.
         let is_acting = !self.leaving.is_decided() && self.health.is_acting_checker(&self.facts);

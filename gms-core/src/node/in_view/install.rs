@@ -23,7 +23,7 @@ use crate::roles;
 use crate::view::reach;
 use crate::view::{Change, Having, View, ViewId};
 
-use super::{End, InView};
+use super::{InView, MembershipEnd};
 
 impl InView {
     /// Installs received changes or a whole view. `from` is `None` if the sender is not in our
@@ -66,13 +66,13 @@ impl InView {
         }
         //= docs/protocol.md#vw-18
         if change.left.contains(&self.facts.me.id) {
-            self.end = Some(End::Stop(StopReason::Left));
+            self.end = Some(MembershipEnd::Stop(StopReason::Left));
             return;
         }
         if change.removes(&self.facts.me.id) {
             let (view, cause) = (change.makes(), ExclusionCause::of(change, &self.facts.me.id));
             planted!(ExcludedGoesOn => return out.event(Event::Excluded { view, cause }));
-            self.end = Some(End::Excluded(view, cause));
+            self.end = Some(MembershipEnd::Excluded(view, cause));
             return;
         }
         let Some(change) = self.facts.view.expand(change.clone()) else {
@@ -109,7 +109,7 @@ impl InView {
             return;
         }
         if !view.contains(&self.facts.me.id) {
-            self.end = Some(End::Excluded(view.id(), ExclusionCause::Unknown));
+            self.end = Some(MembershipEnd::Excluded(view.id(), ExclusionCause::Unknown));
             return;
         }
         self.views.history.push(None);
@@ -354,7 +354,7 @@ impl InView {
             if change.left.contains(&me) {
                 self.leaving.await_own_departure(&self.facts, departures);
             } else {
-                self.end = Some(End::Excluded(change.makes(), ExclusionCause::of(change, &me)));
+                self.end = Some(MembershipEnd::Excluded(change.makes(), ExclusionCause::of(change, &me)));
             }
         }
         for member in removed {
@@ -371,7 +371,7 @@ impl InView {
     /// Counts a member's confirmation of a view that leavers wait for.
     pub(super) fn handle_installed(&mut self, from: MemberId, view: ViewId, out: &mut Outbox) {
         if self.leaving.handle_installed(from, view, out) {
-            self.end = Some(End::Stop(StopReason::Left));
+            self.end = Some(MembershipEnd::Stop(StopReason::Left));
         }
     }
 }

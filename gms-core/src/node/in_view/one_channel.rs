@@ -16,7 +16,7 @@ use crate::membership::abandon;
 use crate::message::NoteBody;
 use crate::roles;
 
-use super::{End, InView};
+use super::{InView, MembershipEnd};
 
 /// Maximum number of roles that an owner reports in one heartbeat interval. It reports the rest
 /// once the voters have taken the first ones away.
@@ -53,7 +53,9 @@ impl InView {
         if abandon::is_wedged(facts, &self.seeds, &silent_voters)
             && roles::has_idle_role(facts, &self.requested_records(), &self.roles, &condemned)
         {
-            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere));
+            self.end.get_or_insert_with(|| {
+                MembershipEnd::Excluded(facts.view.id(), ExclusionCause::MajorityElsewhere)
+            });
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::evidence::Verdict;
 use crate::health::isolation;
 use crate::io::outbox::Outbox;
 use crate::member::MemberId;
-use crate::membership::replicas::voters::Findings;
+use crate::membership::replicas::voters::VoterFindings;
 use crate::model::token::Token;
 use crate::seeds::SeedName;
 use crate::time::Timestamp;
@@ -19,7 +19,7 @@ use crate::view::lift::ClusterChange;
 use crate::view::{Change, Having};
 use crate::wire::container::{JoinDigest, Lineage, ReplicaField};
 
-use super::{End, InView};
+use super::{InView, MembershipEnd};
 
 impl InView {
     /// Plans the next change of the voters, if a plan is due. `is_tick` marks a heartbeat round.
@@ -29,7 +29,7 @@ impl InView {
         if !is_due || self.seeds.personal_seat().is_none() {
             return;
         }
-        let findings = Findings {
+        let findings = VoterFindings {
             is_acting: health.is_acting_checker(facts),
             is_removing: health.verdicts().any(|(_, it)| it.evidence.verdict != Verdict::Gone),
             restores_schedules: self.roles.restorer.may_bring_schedules(&facts.view),
@@ -138,6 +138,6 @@ impl InView {
     }
 
     pub(in crate::node) fn abandon(&mut self, cause: ExclusionCause) {
-        self.end.get_or_insert_with(|| End::Excluded(self.facts.view.id(), cause));
+        self.end.get_or_insert_with(|| MembershipEnd::Excluded(self.facts.view.id(), cause));
     }
 }

@@ -17,7 +17,7 @@ use crate::model::token::Token;
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Snapshot, Summary, TOKEN_HEADROOM};
 
-use super::{End, InView};
+use super::{InView, MembershipEnd};
 
 impl InView {
     /// Builds the snapshot. `with_vote` adds the change that this member has accepted in Paxos,
@@ -77,7 +77,9 @@ impl InView {
         if let Some(summary) = Summary::newest(facts.view.records()).filter(|summary| summary.token > known) {
             // The old cluster may have issued more tokens after the snapshot was written.
             self.past.token = Token(summary.token.0 + TOKEN_HEADROOM).min(Token::MAX);
-            self.end.get_or_insert_with(|| End::Excluded(facts.view.id(), ExclusionCause::OtherCluster));
+            self.end.get_or_insert_with(|| {
+                MembershipEnd::Excluded(facts.view.id(), ExclusionCause::OtherCluster)
+            });
         }
     }
 

@@ -2,7 +2,7 @@ use std::assert_matches;
 
 use super::*;
 use crate::evidence::Accusation;
-use crate::model::roles::request::{Kind, RequestDetails};
+use crate::model::roles::request::{RequestDetails, RequestKind};
 use crate::roles::testing::Fixture;
 use crate::roles::{Candidacy, Trouble, job_rows};
 use crate::testing::*;
@@ -10,7 +10,7 @@ use crate::wire::roles::v2::testing::Requests;
 
 /// The removal timeout, in milliseconds.
 const R: u64 = 1_250;
-const CLIENT: Kind = Kind { is_client: true, is_lock: false };
+const CLIENT: RequestKind = RequestKind { is_client: true, is_lock: false };
 
 /// m0 of four members that want one role, and have all been heard at `millis`.
 fn four(millis: u64) -> Fixture {
@@ -192,7 +192,7 @@ fn own_turns_pass_on_beside_a_clients() {
     let (mut test, owner) = owned(10_000);
     test.decide(test.amended(&id(owner), |record| {
         record.roles.push(RoleRequest::new("lent"));
-        record.set_requests(record.roles.clone(), &[Kind::default(), CLIENT], &Requests::default());
+        record.set_requests(record.roles.clone(), &[RequestKind::default(), CLIENT], &Requests::default());
     }));
     let crashed = vec![crashed(owner, Verdict::Gone, Reason::Disconnected)];
     test.decide(Change { crashed, ..test.empty() });
@@ -204,7 +204,9 @@ fn own_turns_pass_on_beside_a_clients() {
 fn describe(test: &mut Fixture, n: u8, candidacy: Candidacy) {
     let request = RequestDetails { candidates: Some(vec![candidacy]), ..RequestDetails::default() };
     let requests = Requests { details: [(0, request)].into(), ..Requests::default() };
-    test.install(test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[Kind::default()], &requests)));
+    test.install(
+        test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[RequestKind::default()], &requests)),
+    );
 }
 
 fn scheduled(text: &str) -> Candidacy {
@@ -230,7 +232,7 @@ fn give_up(test: &mut Fixture) {
 fn priorities_hold_while_a_lock_waits_for_the_name() {
     let mut test = four(10_000);
     describe(&mut test, 2, Candidacy { priority: 100, ..Candidacy::default() });
-    let (lock, done) = (Kind { is_client: true, is_lock: true }, test.facts.view.token());
+    let (lock, done) = (RequestKind { is_client: true, is_lock: true }, test.facts.view.token());
     let request = RoleRequest { done, ..RoleRequest::new("job") };
     test.install(test.amended(&id(3), |m| m.set_requests(vec![request], &[lock], &Requests::default())));
     test.decide(test.empty());

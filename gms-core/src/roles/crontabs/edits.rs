@@ -14,7 +14,7 @@
 //! owner before the view shows that the old one is gone there. So its first run waits for that answer.
 
 use crate::model::roles::crontab::{Generation, Hold, Listing};
-use crate::model::roles::job::{Action, Progress};
+use crate::model::roles::job::{EntryAction, Progress};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::roles::decoded::StoredJob;
@@ -110,9 +110,11 @@ impl<'a> Edits<'a> {
 
     /// Returns why the proposer must not apply this action of the job's owner, which is due.
     //= docs/protocol.md#sc-19
-    pub(in crate::roles) fn must_yield(&self, role: &str, action: Action) -> Option<Yield> {
+    pub(in crate::roles) fn must_yield(&self, role: &str, action: EntryAction) -> Option<Yield> {
         planted!(EditsRunTwice => return None);
-        let (Action::Start { slot_ms, next_ms, .. } | Action::Skip { slot_ms, next_ms, .. }) = action else {
+        let (EntryAction::Start { slot_ms, next_ms, .. } | EntryAction::Skip { slot_ms, next_ms, .. }) =
+            action
+        else {
             return None;
         };
         let line = Line::new(self.view.remembered_job(role)?)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::model::roles::candidacy::{Candidacy, Report};
 use crate::model::roles::job::JobUpdate;
-use crate::model::roles::request::{Kind, RequestDetails};
+use crate::model::roles::request::{RequestDetails, RequestKind};
 use crate::roles::testing::Fixture;
 use crate::roles::{CrontabCopy, JobState, RoleRequest, job_rows};
 use crate::testing::id;
@@ -448,6 +448,6 @@ fn ask(record: &mut Member, claims: &BTreeMap<String, CrontabReport>) {
     };
     let requests =
         Requests { details: claims.iter().map(request).enumerate().collect(), ..Requests::default() };
-    let kinds = vec![Kind { is_client: true, is_lock: false }; claims.len()];
+    let kinds = vec![RequestKind { is_client: true, is_lock: false }; claims.len()];
     record.set_requests(claims.keys().map(RoleRequest::new).collect(), &kinds, &requests);
 }

@@ -1,6 +1,6 @@
 use super::super::testing::{Fixture, tenants};
 use super::*;
-use crate::roles::{Role, ShardsRequest};
+use crate::roles::{RoleRow, ShardsRequest};
 use crate::testing::*;
 
 /// Members that share `shards` evenly.
@@ -18,7 +18,8 @@ fn is_even(test: &Fixture) -> bool {
 
 /// All who are asked to hand shards over do so.
 fn hand_over(test: &mut Fixture) -> usize {
-    let asked: Vec<Role> = test.facts.view.roles().iter().filter(|role| role.to.is_some()).cloned().collect();
+    let asked: Vec<RoleRow> =
+        test.facts.view.roles().iter().filter(|role| role.to.is_some()).cloned().collect();
     for role in &asked {
         let (done, (_, shard)) = (test.facts.view.turn_token(role), shard_of(&role.name).unwrap());
         let change = test.amended(&role.member().unwrap(), |m| {

@@ -1,11 +1,11 @@
 use super::*;
-use crate::model::roles::request::Kind;
+use crate::model::roles::request::RequestKind;
 use crate::roles::testing::Fixture;
 use crate::roles::waiting_roles;
 use crate::testing::*;
 use crate::wire::roles::v2::testing::Requests;
 
-const LOCK: Kind = Kind { is_client: false, is_lock: true };
+const LOCK: RequestKind = RequestKind { is_client: false, is_lock: true };
 
 /// Three members, one of which owns `job`, with nothing left to plan.
 fn idle() -> Fixture {
@@ -27,9 +27,9 @@ fn planned(test: &mut Fixture, mut change: Change) -> Change {
     change
 }
 
-fn asks_for(test: &Fixture, name: &str, kind: Kind) -> Change {
+fn asks_for(test: &Fixture, name: &str, kind: RequestKind) -> Change {
     let requests = vec![RoleRequest::new(name), RoleRequest::new("job")];
-    test.amended(&id(1), |m| m.set_requests(requests, &[kind, Kind::default()], &Requests::default()))
+    test.amended(&id(1), |m| m.set_requests(requests, &[kind, RequestKind::default()], &Requests::default()))
 }
 
 fn named(name: &str) -> Scope {
@@ -52,7 +52,7 @@ fn jobs_drains_and_leaves_touch_all_roles() {
     let test = idle();
     let view = &test.facts.view;
     let drain = test.amended(&id(1), |m| m.drains = true);
-    for change in [asks_for(&test, "a", Kind::default()), drain] {
+    for change in [asks_for(&test, "a", RequestKind::default()), drain] {
         assert_eq!(view.touched_by(&change), Scope::All);
         assert_eq!(view.apply(&change).unwrap().touched_since(view), Scope::All);
     }

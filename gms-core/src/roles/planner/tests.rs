@@ -43,7 +43,7 @@ fn a_slot_runs_once_whatever_comes_late() {
     for (seen, now) in [(progress, 21), (late_answer, 21), (progress, 5)] {
         assert_eq!(planner.step(&seen, now, tens), Step::Wait(Some(30)));
     }
-    let again = Action::Start { slot_ms: 20, missed: 0, next_ms: None };
+    let again = EntryAction::Start { slot_ms: 20, missed: 0, next_ms: None };
     assert_eq!(progress.with(Entry::new(Token(2), progress.version, again), Token(9), 0), None);
     assert_eq!(agreed(&mut planner, &mut progress, 30), run(30, 1, 1, 0));
     assert_eq!(progress.with(end, Token(9), 0), None);

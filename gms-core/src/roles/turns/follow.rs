@@ -13,7 +13,7 @@ use std::sync::Arc;
 use crate::event::Event;
 use crate::member::MemberId;
 use crate::model::roles::job::{JobRecord, JobUpdate};
-use crate::model::roles::request::Kind;
+use crate::model::roles::request::RequestKind;
 use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::model::token::Token;
 use crate::time::Timestamp;
@@ -161,7 +161,7 @@ impl Turns {
         wanted.follow(now, (role, kind, self.requested.get(role)), facts, safe, events);
         let is_claimed =
             || self.requested.get(request_name(&self.groups, role)).is_some_and(|it| it.is_claimed);
-        if events.len() > before && (kind() != Kind::default() || is_claimed()) {
+        if events.len() > before && (kind() != RequestKind::default() || is_claimed()) {
             self.changed.insert(role.to_owned());
             if kind().is_lock {
                 events.truncate(before);

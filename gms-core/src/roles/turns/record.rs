@@ -17,7 +17,7 @@ use crate::member::Member;
 use crate::model::roles::candidacy::Candidacy;
 use crate::model::roles::crontab::CRONTAB_PREFIX;
 use crate::model::roles::request::{
-    Kind, ROLE_REQUESTS_MAX, RequestDetails, RoleRequest, ShardsRequest, shard_names, shard_of,
+    ROLE_REQUESTS_MAX, RequestDetails, RequestKind, RoleRequest, ShardsRequest, shard_names, shard_of,
 };
 use crate::model::roles::scope::{COMPARED_MAX, Scope};
 use crate::model::roles::secret::TurnKey;
@@ -51,7 +51,7 @@ struct Pieces {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct EncodedRequest {
     request: RoleRequest,
-    kind: Kind,
+    kind: RequestKind,
     details: EncodedDetails,
     /// The details for a crowded record, if they differ.
     brief: Option<EncodedDetails>,
@@ -122,7 +122,7 @@ impl Turns {
         let groups = self.groups.keys().filter_map(|name| self.group_request(name, is_able, |_, _| false));
         // A join has no details of requests, so those with options follow after it.
         let is_bare = |requested_as: &RequestOptions| {
-            requested_as.kind == Kind::default() && requested_as.options.candidate.is_plain()
+            requested_as.kind == RequestKind::default() && requested_as.options.candidate.is_plain()
         };
         singles
             .chain(groups)
@@ -325,7 +325,7 @@ fn choose_details<'a>(encoded_requests: &[&'a EncodedRequest]) -> Vec<&'a Encode
 
 /// Reduces `request` so that it requests no more than `pending`. Returns whether anything is left.
 //= docs/protocol.md#ro-4
-fn narrow(request: &mut RoleRequest, kind: Kind, pending: &Member) -> bool {
+fn narrow(request: &mut RoleRequest, kind: RequestKind, pending: &Member) -> bool {
     let Some(index) = pending.request_index(request.key()) else { return false };
     if let (Some(shards), Some(sent)) = (&mut request.shards, &pending.roles[index].shards) {
         if shards.count != sent.count {

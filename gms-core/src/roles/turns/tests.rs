@@ -1,5 +1,5 @@
 use super::*;
-use crate::roles::Role;
+use crate::roles::RoleRow;
 use crate::roles::testing::tenants;
 use crate::testing::*;
 
@@ -12,7 +12,7 @@ fn mine(role: &str) -> RoleChange {
 struct Fixture {
     turns: Turns,
     view: Arc<View>,
-    lease: Option<Lease>,
+    lease: Option<LeaseStatus>,
 }
 
 impl Fixture {
@@ -20,7 +20,7 @@ impl Fixture {
         let mut turns = Turns::default();
         turns.take("job");
         let view = Arc::new(changed(&view_of(3), |change| change.roles.push(mine("job"))));
-        Self { turns, lease: Some(Lease { token: view.token(), until: at(5_000), number: 1 }), view }
+        Self { turns, lease: Some(LeaseStatus { token: view.token(), until: at(5_000), number: 1 }), view }
     }
 
     /// The same after its turn has begun at 1 s, and the turn's token.
@@ -93,7 +93,7 @@ fn a_turn_ends_with_its_lease_and_does_not_come_back() {
     let token = test.view.token();
     assert_eq!(test.follow(1_000), [acquired(token)]);
     assert_eq!(test.follow(1_100), []);
-    test.lease = test.lease.map(|lease| Lease { number: 2, ..lease });
+    test.lease = test.lease.map(|lease| LeaseStatus { number: 2, ..lease });
     assert_eq!(test.follow(1_200), [lost(token)], "it was without a lease for a moment");
     assert_eq!(test.follow(1_300), []);
     assert_eq!(test.role_requests(1_300), [Token::NONE], "the application may still be at work");
@@ -187,7 +187,7 @@ fn a_record_names_only_the_shards_that_were_given_up() {
     test.gets_shards(&[44]);
     assert_eq!(test.follow(1_200).len(), 1);
     assert_eq!(news(&test, &told), None);
-    let is_given_up = |role: &Role| {
+    let is_given_up = |role: &RoleRow| {
         let record = Member { roles: told.clone(), ..member(1) };
         record.has_given_up(&role.name, test.view.turn_token(role))
     };
@@ -234,7 +234,7 @@ fn no_turn_begins_behind_a_withdrawal() {
 //= docs/protocol.md#cl-5
 fn a_client_gets_no_unmarked_turn() {
     let mut test = Fixture::new();
-    let kind = Kind { is_client: true, is_lock: false };
+    let kind = RequestKind { is_client: true, is_lock: false };
     test.turns.set_options("job", RequestOptions { kind, ..RequestOptions::default() });
     assert_eq!(test.follow(1_000), []);
     assert_eq!(test.role_requests(1_000), [test.view.token()]);

@@ -12,7 +12,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use crate::member::{Endpoint, canonical};
-use crate::runtime::address::interfaces::{Link, host_addresses, route_to};
+use crate::runtime::address::interfaces::{LinkState, host_addresses, route_to};
 use crate::runtime::address::lifetimes::Lifetimes;
 use crate::runtime::address::network::{Network, NetworkError};
 
@@ -68,7 +68,7 @@ pub(in crate::runtime) fn guess(bound: Endpoint, names: usize, seeds: &[SocketAd
         let is_link_local = matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
         speaks(wildcard, *ip) && !is_stopgap(*ip) && !is_link_local && !lifetimes.is_tentative(*ip)
     };
-    let ips = host_addresses().ok()?.into_iter().filter(|it| it.link == Link::Up).map(|it| it.ip);
+    let ips = host_addresses().ok()?.into_iter().filter(|it| it.link == LinkState::Up).map(|it| it.ip);
     let best = ips.filter(is_usable).min_by_key(|ip| (ip.is_ipv6(), lifetimes.is_short_lived(*ip)))?;
     Some(fill(bound, |_| best))
 }

@@ -7,12 +7,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 pub(in crate::runtime) struct HostAddress {
     pub(in crate::runtime) interface: String,
     pub(in crate::runtime) ip: IpAddr,
-    pub(in crate::runtime) link: Link,
+    pub(in crate::runtime) link: LinkState,
 }
 
 /// The state of an interface. Other hosts are most likely to reach the first kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(in crate::runtime) enum Link {
+pub(in crate::runtime) enum LinkState {
     Up,
     /// Routers may lead to an address on `lo`, but more often it is a load balancer's or a NAT's.
     Loopback,
@@ -29,9 +29,9 @@ pub(in crate::runtime) fn host_addresses() -> io::Result<Vec<HostAddress>> {
         let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
         let ip = v4.or_else(|| address.as_sockaddr_in6().map(|v6| v6.ip().into()))?;
         let link = match it.flags {
-            flags if flags.contains(InterfaceFlags::IFF_LOOPBACK) => Link::Loopback,
-            flags if flags.contains(InterfaceFlags::IFF_RUNNING) => Link::Up,
-            _ => Link::Down,
+            flags if flags.contains(InterfaceFlags::IFF_LOOPBACK) => LinkState::Loopback,
+            flags if flags.contains(InterfaceFlags::IFF_RUNNING) => LinkState::Up,
+            _ => LinkState::Down,
         };
         // An IPv4 address may carry a label, such as `eth1:0`, in place of the interface's name.
         Some(HostAddress { interface: it.interface_name.split(':').next()?.into(), ip, link })

@@ -17,14 +17,14 @@ const TENTATIVE: u8 = 0x40;
 const PERMANENT: u8 = 0x80;
 
 /// One line of [`TABLE`].
-struct Entry {
+struct AddressEntry {
     ip: Ipv6Addr,
     interface: u32,
     prefix: u32,
     flags: u8,
 }
 
-impl Entry {
+impl AddressEntry {
     fn parse(line: &str) -> Option<Self> {
         let mut fields = line.split_whitespace().map(|field| u128::from_str_radix(field, 16).ok());
         Some(Self {
@@ -42,7 +42,7 @@ impl Entry {
 }
 
 /// What the kernel knows about the lifetimes of this host's addresses.
-pub(in crate::runtime) struct Lifetimes(Vec<Entry>);
+pub(in crate::runtime) struct Lifetimes(Vec<AddressEntry>);
 
 impl Lifetimes {
     /// Reads the kernel's table. Without it, every address counts as lasting.
@@ -51,7 +51,7 @@ impl Lifetimes {
     }
 
     pub(in crate::runtime) fn parse(table: &str) -> Self {
-        Self(table.lines().filter_map(Entry::parse).collect())
+        Self(table.lines().filter_map(AddressEntry::parse).collect())
     }
 
     /// Returns whether `ip` is temporary or deprecated.
@@ -70,16 +70,18 @@ impl Lifetimes {
     pub(in crate::runtime) fn most_lasting(&self, ip: IpAddr) -> IpAddr {
         // A lasting choice stays: a configured address beside it may be a service's, and move away.
         let Some(chosen) = self.0.iter().find(|it| it.ip == ip && it.is_short_lived()) else { return ip };
-        let in_subnet = |it: &Entry| (it.ip.to_bits() ^ chosen.ip.to_bits()).leading_zeros() >= chosen.prefix;
-        let is_usable = |it: &&Entry| {
+        let in_subnet =
+            |it: &AddressEntry| (it.ip.to_bits() ^ chosen.ip.to_bits()).leading_zeros() >= chosen.prefix;
+        let is_usable = |it: &&AddressEntry| {
             it.interface == chosen.interface
                 && it.flags & TENTATIVE == 0
                 && it.ip.is_unicast_link_local() == chosen.ip.is_unicast_link_local()
         };
         // Another subnet may not reach the peers, so it wins only against a short-lived address.
         // Within a subnet, a configured address outlasts one that a router has leased.
-        let rank =
-            |it: &&Entry| (it.is_short_lived(), !in_subnet(it), it.flags & PERMANENT == 0, it.ip != ip);
+        let rank = |it: &&AddressEntry| {
+            (it.is_short_lived(), !in_subnet(it), it.flags & PERMANENT == 0, it.ip != ip)
+        };
         self.0.iter().filter(is_usable).min_by_key(rank).map_or(ip, |best| best.ip.into())
     }
 }

@@ -203,7 +203,7 @@ impl fmt::Display for Network {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::address::interfaces::Link;
+    use crate::runtime::address::interfaces::LinkState;
 
     #[test]
     fn only_interfaces_and_subnets_parse() {
@@ -235,7 +235,7 @@ mod tests {
                 .map(|(name, ip)| HostAddress {
                     interface: name.into(),
                     ip: ip.parse().unwrap(),
-                    link: Link::Up,
+                    link: LinkState::Up,
                 })
                 .into();
             let seeds: Vec<SocketAddr> = seeds.iter().map(|seed| seed.parse().unwrap()).collect();

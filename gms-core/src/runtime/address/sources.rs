@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::runtime::address::advertise::{self, ANYWHERE_V4, ANYWHERE_V6};
-use crate::runtime::address::interfaces::{Link, host_addresses};
+use crate::runtime::address::interfaces::{LinkState, host_addresses};
 
 /// How long a connection may take. The kernel repeats a lost first packet after one second.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,8 +48,9 @@ impl TwoSources {
         let other_source = |to| advertise::routed_source(own.ip(), to).filter(|ip| *ip != own.ip());
         let away: Vec<_> = seeds.iter().copied().filter(|seed| !advertise::is_local(*seed)).collect();
         let routes: Vec<_> = away.iter().filter_map(|seed| Some((*seed, other_source(*seed)?))).collect();
-        let is_on_loopback =
-            || host_addresses().iter().flatten().any(|it| it.ip == own.ip() && it.link == Link::Loopback);
+        let is_on_loopback = || {
+            host_addresses().iter().flatten().any(|it| it.ip == own.ip() && it.link == LinkState::Loopback)
+        };
         let routed = match routes.first() {
             Some((_, source)) => *source,
             // The only seed has no peer to test, but its operator may need the advice.

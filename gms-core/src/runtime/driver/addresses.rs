@@ -34,7 +34,7 @@ use crate::seeds::{AnyOf, SeedName};
 use crate::time::Timestamp;
 
 use super::Driver;
-use fallback::{Choice, Fallback};
+use fallback::{AddressChoice, Fallback};
 use hint::HintState;
 use own_name::NameWatch;
 
@@ -65,7 +65,7 @@ pub(super) struct Addresses {
     /// Whether such an answer has caused a check since the last periodic one.
     is_checked: bool,
     /// Whether the member prefers its listed address or its route's. This outlives a move.
-    choice: Choice,
+    choice: AddressChoice,
     /// The test of whether the network admits packets from the current address.
     fallback: Fallback,
     hint: HintState,
@@ -88,7 +88,7 @@ impl Addresses {
             home: None,
             entrance: None,
             is_checked: false,
-            choice: Choice::Listed,
+            choice: AddressChoice::Listed,
             fallback: Fallback::default(),
             hint: HintState::default(),
             name: NameWatch::default(),

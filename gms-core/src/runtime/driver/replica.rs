@@ -36,7 +36,7 @@ use super::Driver;
 const LOG_AFTER: Duration = Duration::from_millis(750);
 
 /// What the driver keeps for a replica.
-pub(super) struct Replica {
+pub(super) struct ReplicaDriver {
     lister: Lister,
     prefers_ipv4: bool,
     /// An address of the cluster whose IP family this replica has taken, or would like to.
@@ -50,7 +50,7 @@ pub(super) struct Replica {
     withheld: Option<Arc<View>>,
 }
 
-impl Replica {
+impl ReplicaDriver {
     fn follow(&mut self, now: Timestamp, report: ReplicaReport) {
         if !is_same(&report, &self.report) {
             self.waits_since = now;
@@ -125,7 +125,7 @@ impl Driver {
     /// Starts to look for replicas at `--join any:`, and where the voters were before a restart.
     //= docs/protocol.md#rp-2
     pub(in crate::runtime) fn look_for_replicas(&mut self, prefers_ipv4: bool, queue: RequestQueue) {
-        self.replica = Some(Replica {
+        self.replica = Some(ReplicaDriver {
             lister: Lister::new(resolve::system_lookup(), queue),
             prefers_ipv4,
             family_of: None,
@@ -233,7 +233,7 @@ impl Driver {
         // Several views may arrive in one batch. The roster judges the last, and the first may lack members.
         let newest = self.engine.node().view().filter(|_| self.shared.members_only);
         let is_superseded = |view: &View| newest.is_some_and(|newest| newest.token() != view.token());
-        let Some(Replica { withheld, .. }) = &mut self.replica else { return false };
+        let Some(ReplicaDriver { withheld, .. }) = &mut self.replica else { return false };
         *withheld = match event {
             Event::Rejoined { view } => (awaits || is_superseded(view)).then(|| Arc::clone(view)),
             Event::ViewInstalled(change) if withheld.is_some() => Some(Arc::clone(&change.view)),

@@ -27,10 +27,10 @@ impl Publisher {
             gauges.flat_map(|it| it.samples.iter().map(|(value, _)| (it.name, it.label, value.clone())));
         let before = std::mem::replace(&mut self.gauges, gauges.collect());
         for (name, label, value) in before.difference(&self.gauges) {
-            record(name, Some((label, value)), &Update::Gauge(f64::NAN));
+            record(name, Some((label, value)), &MetricUpdate::Gauge(f64::NAN));
         }
         for metric in &current.0 {
-            record(metric.name, None, &Update::Help(metric.kind, metric.help));
+            record(metric.name, None, &MetricUpdate::Help(metric.kind, metric.help));
             for (labelled, value) in &metric.samples {
                 let label = (!metric.label.is_empty()).then_some((metric.label, labelled.as_str()));
                 let update = self.update(metric, labelled, value);
@@ -39,11 +39,11 @@ impl Publisher {
         }
     }
 
-    fn update(&mut self, metric: &Metric, labelled: &str, value: &Value) -> Update {
+    fn update(&mut self, metric: &Metric, labelled: &str, value: &Value) -> MetricUpdate {
         let durations = match value {
-            Value::Number(value) if metric.kind == Kind::Gauge => return Update::Gauge(*value),
+            Value::Number(value) if metric.kind == Kind::Gauge => return MetricUpdate::Gauge(*value),
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it was a count")]
-            Value::Number(value) => return Update::Counter(*value as u64),
+            Value::Number(value) => return MetricUpdate::Counter(*value as u64),
             Value::Durations(durations) => durations,
         };
         let published = self.published.entry((metric.name, labelled.to_owned())).or_default();
@@ -57,12 +57,12 @@ impl Publisher {
             }
             *before = *count;
         }
-        Update::Histogram(added)
+        MetricUpdate::Histogram(added)
     }
 }
 
 /// What a recorder learns about one metric.
-enum Update {
+enum MetricUpdate {
     Help(Kind, &'static str),
     Gauge(f64),
     Counter(u64),
@@ -70,18 +70,18 @@ enum Update {
     Histogram(Vec<(Duration, usize)>),
 }
 
-fn record(name: &'static str, label: Option<(&'static str, &str)>, update: &Update) {
+fn record(name: &'static str, label: Option<(&'static str, &str)>, update: &MetricUpdate) {
     let label = label.map(|(key, value)| ::metrics::Label::new(key, value.to_owned()));
     let labels = Vec::from_iter(label);
     match *update {
-        Update::Help(Kind::Gauge, help) => ::metrics::describe_gauge!(name, help),
-        Update::Help(Kind::Counter, help) => ::metrics::describe_counter!(name, help),
-        Update::Help(Kind::Histogram, help) => {
+        MetricUpdate::Help(Kind::Gauge, help) => ::metrics::describe_gauge!(name, help),
+        MetricUpdate::Help(Kind::Counter, help) => ::metrics::describe_counter!(name, help),
+        MetricUpdate::Help(Kind::Histogram, help) => {
             ::metrics::describe_histogram!(name, ::metrics::Unit::Seconds, help);
         }
-        Update::Gauge(value) => ::metrics::gauge!(name, labels).set(value),
-        Update::Counter(value) => ::metrics::counter!(name, labels).absolute(value),
-        Update::Histogram(ref added) => {
+        MetricUpdate::Gauge(value) => ::metrics::gauge!(name, labels).set(value),
+        MetricUpdate::Counter(value) => ::metrics::counter!(name, labels).absolute(value),
+        MetricUpdate::Histogram(ref added) => {
             let histogram = ::metrics::histogram!(name, labels);
             for &(duration, count) in added {
                 histogram.record_many(duration, count);

@@ -45,7 +45,7 @@ pub(super) enum Place {
 }
 
 #[derive(Clone, Copy)]
-enum Stage {
+enum ReplacementStage {
     InPlace,
     LostAt(Timestamp),
     /// The driver has yet to start again. Until then, its writes are those of the old directory.
@@ -53,9 +53,9 @@ enum Stage {
 }
 
 /// Follows which directory is at the path.
-pub(super) struct Watch {
+pub(super) struct DirWatch {
     opener: Opener,
-    stage: Stage,
+    stage: ReplacementStage,
     /// The token of the first snapshot that was written since the member read its state.
     first_token: Option<Token>,
     /// Whether the member began with an empty directory, and has not started again since.
@@ -66,10 +66,17 @@ pub(super) struct Watch {
     fault: Option<String>,
 }
 
-impl Watch {
+impl DirWatch {
     pub(super) fn new(opener: Opener, dir: &StateDir) -> Self {
         let began_empty = dir.snapshot.is_none();
-        Self { opener, stage: Stage::InPlace, first_token: None, began_empty, hidden: None, fault: None }
+        Self {
+            opener,
+            stage: ReplacementStage::InPlace,
+            first_token: None,
+            began_empty,
+            hidden: None,
+            fault: None,
+        }
     }
 
     /// The tokens of the snapshots that the member has had in `dir`.
@@ -83,7 +90,7 @@ impl Watch {
     }
 
     pub(super) const fn resume(&mut self) {
-        self.stage = Stage::InPlace;
+        self.stage = ReplacementStage::InPlace;
     }
 
     /// Checks `dir`, and changes it to its successor if it has one.
@@ -91,10 +98,10 @@ impl Watch {
     pub(super) fn check(&mut self, dir: &mut StateDir, driver: &RequestQueue) -> Place {
         let now = clock::now();
         match self.stage {
-            Stage::InPlace if !dir.is_replaced() => return Place::Same,
-            Stage::InPlace => self.stage = Stage::LostAt(now),
-            Stage::LostAt(at) if now.since(at) >= SETTLING => return self.follow(dir, driver),
-            Stage::LostAt(_) | Stage::Restarting => {}
+            ReplacementStage::InPlace if !dir.is_replaced() => return Place::Same,
+            ReplacementStage::InPlace => self.stage = ReplacementStage::LostAt(now),
+            ReplacementStage::LostAt(at) if now.since(at) >= SETTLING => return self.follow(dir, driver),
+            ReplacementStage::LostAt(_) | ReplacementStage::Restarting => {}
         }
         Place::Unusable
     }
@@ -108,7 +115,7 @@ impl Watch {
             Err(error) => {
                 let fault = format!("{path} was replaced, and the new directory can't be used: {error}");
                 self.report(fault, dir, driver);
-                self.stage = Stage::LostAt(clock::now());
+                self.stage = ReplacementStage::LostAt(clock::now());
                 return Place::Unusable;
             }
         };
@@ -116,11 +123,11 @@ impl Watch {
         let old = std::mem::replace(dir, new);
         if is_known {
             tracing::warn!(target: "gms::stored_seeds", "{path} was removed or replaced: this member writes its state there again");
-            self.stage = Stage::InPlace;
+            self.stage = ReplacementStage::InPlace;
             return Place::Emptied(Box::new(old));
         }
         tracing::warn!(target: "gms::stored_seeds", "{path} was replaced by a directory with other state: this member leaves its view, and starts again from that");
-        self.stage = Stage::Restarting;
+        self.stage = ReplacementStage::Restarting;
         if std::mem::take(&mut self.began_empty) {
             self.hidden = self.tokens_in(&old);
         }

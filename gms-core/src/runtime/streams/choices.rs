@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::clock;
 use crate::followers::list::MemberList;
-use crate::followers::serving::Choice;
+use crate::followers::serving::PoolChoice;
 
 /// For how many pools the serving list is cached.
 const POOLS_MAX: usize = 32;
@@ -16,7 +16,7 @@ const POOLS_MAX: usize = 32;
 pub(in crate::runtime) struct Choices {
     edition: Arc<()>,
     /// The tags of each pool, with its serving list.
-    pools: Vec<(Vec<(String, String)>, Choice)>,
+    pools: Vec<(Vec<(String, String)>, PoolChoice)>,
 }
 
 impl Choices {
@@ -25,7 +25,7 @@ impl Choices {
         list: &MemberList,
         tags: &[(String, String)],
         listed: &[u32],
-    ) -> Choice {
+    ) -> PoolChoice {
         if !Arc::ptr_eq(&self.edition, &list.edition) {
             self.edition = Arc::clone(&list.edition);
             self.pools.clear();

@@ -209,9 +209,9 @@ impl std::fmt::Debug for EventStream {
 }
 
 type EventReceiver = broadcast::Receiver<BufferedEvent>;
-type Received = (Result<BufferedEvent, RecvError>, EventReceiver);
+type ReceivedEvent = (Result<BufferedEvent, RecvError>, EventReceiver);
 /// The wrapper and the bounds keep the auto traits that released programs may rely on.
-type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = Received> + Send + Sync>>>;
+type Receiving = AssertUnwindSafe<Pin<Box<dyn Future<Output = ReceivedEvent> + Send + Sync>>>;
 
 /// Waits for one event. A broadcast receiver can't be polled, so this future owns it and hands it
 /// back.

@@ -65,16 +65,16 @@ pub struct MemberStream {
     following: Option<Following>,
 }
 
-pub(in crate::runtime) type Lists = watch::Receiver<MemberList>;
-pub(in crate::runtime) type NextLists = Pin<Box<dyn Future<Output = Option<Lists>> + Send + Sync>>;
+pub(in crate::runtime) type ListReceiver = watch::Receiver<MemberList>;
+pub(in crate::runtime) type NextLists = Pin<Box<dyn Future<Output = Option<ListReceiver>> + Send + Sync>>;
 
 /// Waits for another list. A receiver can't be polled, so this future owns it and hands it back.
-fn wait(mut lists: Lists) -> NextLists {
+fn wait(mut lists: ListReceiver) -> NextLists {
     Box::pin(async move { lists.changed().await.is_ok().then_some(lists) })
 }
 
 impl MemberStream {
-    pub(in crate::runtime) fn new(mut lists: Lists) -> Self {
+    pub(in crate::runtime) fn new(mut lists: ListReceiver) -> Self {
         lists.mark_changed();
         Self {
             known: MemberList::default(),

@@ -23,7 +23,7 @@ use crate::view::{Having, View, ViewId};
 use crate::wire::roles::{v2, v3};
 
 use super::requests::RequestTable;
-use super::table::{Owner, Role, RoleChange};
+use super::table::{Owner, RoleChange, RoleRow};
 
 /// Most scheduled roles of one view.
 pub(crate) const SCHEDULES_MAX: usize = 1_024;
@@ -48,8 +48,8 @@ pub(in crate::view) struct Jobs {
 }
 
 impl Jobs {
-    fn decode(rows: &[Role]) -> Self {
-        let decode = |row: &Role| {
+    fn decode(rows: &[RoleRow]) -> Self {
+        let decode = |row: &RoleRow| {
             let (role, class, record) = v2::read_job_row(&row.name);
             StoredJob { role: role.to_owned(), class, record, since: row.since }
         };
@@ -64,7 +64,7 @@ impl Jobs {
     }
 }
 
-fn jobs_in(page: &Page<Role>) -> &Jobs {
+fn jobs_in(page: &Page<RoleRow>) -> &Jobs {
     page.summary.jobs.get_or_init(|| Jobs::decode(&page.rows))
 }
 
@@ -189,7 +189,7 @@ impl View {
 
     /// Whether `other` has the same job rows.
     pub(crate) fn has_same_job_rows(&self, other: &Self) -> bool {
-        let is_job_row = |row: &&Role| v2::is_job_row(&row.name);
+        let is_job_row = |row: &&RoleRow| v2::is_job_row(&row.name);
         let (own, theirs) = (self.roles.apart_from(&other.roles), other.roles.apart_from(&self.roles));
         own.take_while(is_job_row).eq(theirs.take_while(is_job_row))
     }
@@ -267,7 +267,7 @@ impl View {
     }
 
     /// The rows that hold the state of jobs. Only for the simulator, which recomputes digests.
-    pub fn job_record_rows(&self) -> &[Role] {
+    pub fn job_record_rows(&self) -> &[RoleRow] {
         &self.roles.as_slice()[..self.job_count()]
     }
 
@@ -276,7 +276,7 @@ impl View {
         pages.take_while(|jobs| !jobs.list.is_empty())
     }
 
-    fn job_with_row(&self, role: &str) -> Option<(&StoredJob, &Role)> {
+    fn job_with_row(&self, role: &str) -> Option<(&StoredJob, &RoleRow)> {
         let (pages, is_before) = (self.roles.pages(), |job: &StoredJob| job.role.as_str() < role);
         let before = pages.partition_point(|(_, page)| jobs_in(page).list.last().is_some_and(is_before));
         let page = &pages.get(before)?.1;

@@ -12,7 +12,7 @@ use std::ops::Bound::{Excluded, Included};
 use std::sync::OnceLock;
 
 use super::decoded::Jobs;
-use super::table::{Owner, Role, RoleChange};
+use super::table::{Owner, RoleChange, RoleRow};
 use crate::member::{Member, MemberId, NAME_BYTES_MAX};
 use crate::model::roles::request::{ROLES_MAX, shard_names, shard_of};
 use crate::view::pages::{Pages, Row};
@@ -21,7 +21,7 @@ use crate::wire::roles::v2::{is_job_row, is_terms_row};
 use crate::wire::roles::v3::JOB_ROW_BYTES_MAX;
 
 /// The role table, sorted by name.
-pub(in crate::view) type Rows = Pages<Role>;
+pub(in crate::view) type Rows = Pages<RoleRow>;
 
 /// The summary of one page of rows.
 pub(in crate::view) struct RolePageSummary {
@@ -35,7 +35,7 @@ pub(in crate::view) struct RolePageSummary {
     pub(in crate::view) jobs: OnceLock<Jobs>,
 }
 
-impl Row for Role {
+impl Row for RoleRow {
     const PAGE_MAX: usize = 64;
 
     type Summary = RolePageSummary;
@@ -61,7 +61,7 @@ impl RolePageSummary {
 }
 
 impl Rows {
-    pub(in crate::view) fn named(&self, name: &str) -> Option<&Role> {
+    pub(in crate::view) fn named(&self, name: &str) -> Option<&RoleRow> {
         let position = self.partition_point(|row| row.name.as_str() < name);
         (position < self.len()).then(|| &self[position]).filter(|row| row.name == name)
     }
@@ -83,7 +83,7 @@ impl Rows {
         let (mut known, mut new) = (BTreeMap::new(), Vec::new());
         // `to` is the target of a requested handover. A change without an owner sets only that.
         for RoleChange { role: name, owner, to } in changes {
-            let role = owner.map(|owner| Role { name: name.clone(), owner, since: view.id, to: *to });
+            let role = owner.map(|owner| RoleRow { name: name.clone(), owner, since: view.id, to: *to });
             match (self.named(name), role) {
                 (Some(old), None) => known.entry(name.as_str()).or_insert_with(|| old.clone()).to = *to,
                 (Some(_), Some(role)) => drop(known.insert(name.as_str(), role)),
@@ -97,9 +97,9 @@ impl Rows {
         let rows =
             kept.filter(|row| !known.contains_key(row.name.as_str())).chain(known.values()).chain(&new);
         let unwanted = unwanted(rows.filter(|row| row.owner == Owner::Free).map(|row| &*row.name), view);
-        let stays = |row: &&Role| row.owner != Owner::Free || !unwanted.contains(row.name.as_str());
+        let stays = |row: &&RoleRow| row.owner != Owner::Free || !unwanted.contains(row.name.as_str());
 
-        let mut edits: BTreeMap<&str, Option<&Role>> = unwanted.iter().map(|name| (*name, None)).collect();
+        let mut edits: BTreeMap<&str, Option<&RoleRow>> = unwanted.iter().map(|name| (*name, None)).collect();
         for row in known.values().chain(&new).filter(stays) {
             let is_twice = edits.insert(&row.name, Some(row)).flatten().is_some();
             if is_twice || !fits(row, view) {
@@ -111,7 +111,7 @@ impl Rows {
 
     /// Returns a copy with `edits` applied. `Some` inserts or replaces a row, and `None` deletes
     /// it.
-    fn merged(&self, edits: BTreeMap<&str, Option<&Role>>) -> Self {
+    fn merged(&self, edits: BTreeMap<&str, Option<&RoleRow>>) -> Self {
         let mut edits = edits.into_iter().peekable();
         let next = self.rewritten(|_, rows| {
             let last = rows.last()?;
@@ -146,12 +146,12 @@ impl Rows {
 
 impl View {
     /// Returns the roles in the pages whose summary satisfies `fit`.
-    fn roles_where(&self, fit: impl Fn(&RolePageSummary) -> bool + Clone) -> impl Iterator<Item = &Role> {
+    fn roles_where(&self, fit: impl Fn(&RolePageSummary) -> bool + Clone) -> impl Iterator<Item = &RoleRow> {
         self.roles.iter_where(fit).map(|(_, row)| row).filter(|row| !is_job_row(&row.name))
     }
 
     /// The roles that this member owns, in the order of their names.
-    pub fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &Role> {
+    pub fn roles_of(&self, owner: MemberId) -> impl Iterator<Item = &RoleRow> {
         self.roles_where(move |page| page.has_owner(&owner)).filter(move |role| role.member() == Some(owner))
     }
 
@@ -161,26 +161,26 @@ impl View {
     }
 
     /// The roles whose last owner may still be at work.
-    pub(crate) fn blocked_roles(&self) -> impl Iterator<Item = &Role> {
+    pub(crate) fn blocked_roles(&self) -> impl Iterator<Item = &RoleRow> {
         self.roles_where(|page| page.has_blocked_role).filter(|role| role.owner == Owner::Blocked)
     }
 
     /// Returns the roles whose owner is draining or was asked to hand them over.
-    pub fn handovers(&self) -> impl Iterator<Item = &Role> {
+    pub fn handovers(&self) -> impl Iterator<Item = &RoleRow> {
         let requested = self.roles_where(|page| page.has_handover).filter(|role| role.to.is_some());
         let drained = self.records_having(Having::Drains).flat_map(|record| self.roles_of(record.id));
         requested.chain(drained.filter(|role| role.to.is_none()))
     }
 
     /// Whether a handover of this role waits by design: for a scheduled run, or for a lock's holder.
-    pub fn lets_work_finish(&self, role: &Role) -> bool {
+    pub fn lets_work_finish(&self, role: &RoleRow) -> bool {
         let run = self.job_record(&role.name).and_then(|job_record| job_record.progress?.running);
         run.is_some_and(|run| run.turn == self.turn_token(role)) || self.is_lock(&role.name)
     }
 }
 
 /// Whether `row` is valid in `view`.
-fn fits(row: &Role, view: &View) -> bool {
+fn fits(row: &RoleRow, view: &View) -> bool {
     let longest = if is_job_row(&row.name) { JOB_ROW_BYTES_MAX } else { NAME_BYTES_MAX };
     (1..=longest).contains(&row.name.len())
         && row.since <= view.id

@@ -28,7 +28,7 @@ pub enum Owner {
 
 /// One role of a view.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Role {
+pub struct RoleRow {
     /// The role's name.
     pub name: String,
     /// The role's owner, or whether the role is free or blocked.
@@ -74,7 +74,7 @@ impl RoleChange {
     }
 }
 
-impl Role {
+impl RoleRow {
     /// The member that owns the role, or `None` if it is free or blocked.
     pub const fn member(&self) -> Option<MemberId> {
         match self.owner {
@@ -87,17 +87,17 @@ impl Role {
 impl View {
     /// The roles, in the order of their names. In a large table the first call copies them, which
     /// [`View::role`] does not.
-    pub fn roles(&self) -> &[Role] {
+    pub fn roles(&self) -> &[RoleRow] {
         &self.roles.as_slice()[self.roles.job_row_count()..]
     }
 
     /// As [`View::roles`], without the copy.
-    pub(crate) fn each_role(&self) -> impl Iterator<Item = &Role> + Clone {
+    pub(crate) fn each_role(&self) -> impl Iterator<Item = &RoleRow> + Clone {
         self.roles.iter_from(self.roles.job_row_count())
     }
 
     /// Returns the roles in `scope`, in the order of their names.
-    pub(crate) fn roles_in<'a>(&'a self, scope: &'a Scope) -> impl Iterator<Item = &'a Role> {
+    pub(crate) fn roles_in<'a>(&'a self, scope: &'a Scope) -> impl Iterator<Item = &'a RoleRow> {
         let all = scope.names().is_none().then(|| self.each_role());
         let names = scope.names().into_iter().flatten();
         all.into_iter().flatten().chain(names.filter_map(|name| self.role(name)))
@@ -108,18 +108,18 @@ impl View {
     }
 
     /// Returns the role with this name, if a member requests it or may still be working on it.
-    pub fn role(&self, name: &str) -> Option<&Role> {
+    pub fn role(&self, name: &str) -> Option<&RoleRow> {
         self.roles.named(name)
     }
 
     /// Returns the roles that are missing or different in `other`.
-    pub(crate) fn roles_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Role> {
+    pub(crate) fn roles_unlike<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a RoleRow> {
         let rows = self.roles.apart_from(&other.roles);
         rows.filter(|row| !is_job_row(&row.name) && other.role(&row.name) != Some(row))
     }
 
     /// The shards of a group, with their numbers.
-    pub(crate) fn shards<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a Role)> {
+    pub(crate) fn shards<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (u16, &'a RoleRow)> {
         let names = shard_names(group);
         let from = self.roles.partition_point(|role| role.name < names.start);
         let near = self.roles.iter_from(from).take_while(move |role| role.name < names.end);
@@ -137,7 +137,7 @@ impl View {
 
     /// Returns the fencing token of the owner's term: the token of the view that made it the owner.
     //= docs/protocol.md#ro-1
-    pub const fn turn_token(&self, role: &Role) -> Token {
+    pub const fn turn_token(&self, role: &RoleRow) -> Token {
         Token(self.epoch.saturating_add(role.since.0))
     }
 

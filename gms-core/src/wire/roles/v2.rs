@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use crate::model::roles::job::{Class, JobRecord, JobUpdate, Terms};
 use crate::model::roles::options::{is_address, is_schedule};
-use crate::model::roles::request::{Kind, RequestDetails};
+use crate::model::roles::request::{RequestDetails, RequestKind};
 use crate::model::token::Token;
 use crate::wire::decode::{read_value, value_bytes};
 use crate::wire::extension::{Numbered, REQUESTS, find};
@@ -57,10 +57,10 @@ fn flags(extensions: &[Numbered]) -> impl Iterator<Item = u8> {
 
 /// Reads whether the request at this index comes from an external client, and whether it is for a
 /// lock.
-pub(crate) fn read_kind(extensions: &[Numbered], index: usize) -> Kind {
+pub(crate) fn read_kind(extensions: &[Numbered], index: usize) -> RequestKind {
     let (stored, missing) = stored_flags(extensions);
     let flags = stored.get(index).copied().unwrap_or(missing);
-    Kind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
+    RequestKind { is_client: flags & FLAG_CLIENT != 0, is_lock: flags & FLAG_LOCK != 0 }
 }
 
 pub(crate) fn read_is_scheduled(extensions: &[Numbered], index: usize) -> bool {
@@ -172,7 +172,7 @@ pub(crate) struct EncodedDetails {
 }
 
 impl EncodedDetails {
-    pub(crate) fn new(kind: Kind, details: &RequestDetails) -> Self {
+    pub(crate) fn new(kind: RequestKind, details: &RequestDetails) -> Self {
         let flag = |is_set: bool, flag: u8| u8::from(is_set) * flag;
         let is_scheduled = details.candidates.iter().flatten().any(|candidate| candidate.schedule.is_some());
         let flags = flag(kind.is_client, FLAG_CLIENT)

@@ -15,7 +15,7 @@
 mod ends;
 mod layout;
 
-use crate::model::roles::candidacy::{Candidacy, Findings, Report};
+use crate::model::roles::candidacy::{Candidacy, JobFindings, Report};
 use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
 use crate::model::roles::job::{
     Cause, Entry, Gap, JobRecord, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, Run,
@@ -241,10 +241,10 @@ fn read_crontab_field(record: &mut JobRecord, tag: u8, field: &[u8]) -> Option<(
 
 pub(in crate::wire) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
     let Candidacy { label, priority, preempts, schedule, report } = candidate.clone();
-    let findings = Findings::write(&report);
+    let findings = JobFindings::write(&report);
     let Report { unfit, detail, restarts, last_exit, failing, stopped, crontab, findings: _ } = report;
     let report = layout::Report { unfit, detail, restarts, last_exit, failing, stopped };
-    let mut bytes = value_bytes(&layout::Candidate { label, priority, preempts, schedule, report });
+    let mut bytes = value_bytes(&layout::Candidacy { label, priority, preempts, schedule, report });
     write_field(&mut bytes, CANDIDATE_CRONTAB, crontab.as_deref());
     let edit = crontab.as_ref().and_then(|it| it.edit.as_ref());
     write_field(&mut bytes, CANDIDATE_EDIT, edit.filter(|it| it.is_plain()));
@@ -254,14 +254,14 @@ pub(in crate::wire) fn candidate_bytes(candidate: &Candidacy) -> Vec<u8> {
 }
 
 pub(in crate::wire) fn read_candidate(bytes: &[u8]) -> Option<Candidacy> {
-    let (candidate, rest) = read_value::<layout::Candidate>(bytes)?;
+    let (candidate, rest) = read_value::<layout::Candidacy>(bytes)?;
     let mut candidate = candidate.into_model();
     let field = |wanted| fields(rest).find(|(tag, _)| *tag == wanted).map(|(_, field)| field);
     let edit = field(CANDIDATE_EDIT).and_then(value_of).filter(CrontabEdit::is_plain);
     let report = field(CANDIDATE_CRONTAB).and_then(value_of);
     candidate.report.crontab = report.map(|report| CrontabReport { edit, ..report }.into());
     let findings: Option<Vec<u8>> = field(CANDIDATE_FINDINGS).and_then(value_of);
-    Findings::read(&mut candidate.report, findings.as_deref());
+    JobFindings::read(&mut candidate.report, findings.as_deref());
     Some(candidate)
 }
 
@@ -314,7 +314,7 @@ pub(in crate::wire) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
     // `ends` writes `took_ms`.
     let split = |Entry { turn, after, action, noticed, took_ms: _ }| ((turn, after, action), noticed);
     let (plain_entry, noticed) = entry.map(split).unzip();
-    let mut bytes = value_bytes(&layout::Update { entry: plain_entry, ended, is_orphaned, forget });
+    let mut bytes = value_bytes(&layout::JobUpdate { entry: plain_entry, ended, is_orphaned, forget });
     write_field(&mut bytes, UPDATE_NOTICED, noticed.filter(|noticed| *noticed > 0));
     write_field(&mut bytes, UPDATE_ORDER, order);
     write_field(&mut bytes, UPDATE_FORGETS_STANDBYS, forgets_standbys.then_some(true));
@@ -325,7 +325,7 @@ pub(in crate::wire) fn update_bytes(update: &JobUpdate) -> Vec<u8> {
 }
 
 pub(in crate::wire) fn read_update(bytes: &[u8]) -> Option<JobUpdate> {
-    let (update, rest) = read_value::<layout::Update>(bytes)?;
+    let (update, rest) = read_value::<layout::JobUpdate>(bytes)?;
     let mut update = update.into_model();
     for (tag, field) in fields(rest) {
         match (tag, &mut update.entry) {

@@ -1,10 +1,10 @@
 //! Writes and reads the English in which candidates state facts about a job's host.
 //!
-//! A report's `detail` can hold one fact, such as "runs as root". [`Findings`] also have bytes of
+//! A report's `detail` can hold one fact, such as "runs as root". [`JobFindings`] also have bytes of
 //! their own, which this build always sends. But 0.1.11 leaves the bytes out if the words say it all.
 //! So the words must stay, and this build turns them into types when they arrive.
 
-use crate::model::roles::candidacy::{DETAIL_BYTES_MAX, Findings, Report, Trouble};
+use crate::model::roles::candidacy::{DETAIL_BYTES_MAX, JobFindings, Report, Trouble};
 use crate::wire::decode::{read_value, value_bytes};
 
 /// How the detail of a job begins if its line names no user. The user's name follows.
@@ -35,7 +35,7 @@ impl Report {
     }
 }
 
-impl Findings {
+impl JobFindings {
     /// Returns the detail for a host without troubles.
     pub fn words(&self) -> Option<String> {
         let user = self.user.as_ref().map(|user| format!("{RUNS_AS}{user}"));
@@ -122,7 +122,7 @@ mod tests {
 
     fn arrived(detail: Option<&str>, bytes: Option<&[u8]>) -> Report {
         let mut report = Report { detail: detail.map(String::from), failing: true, ..Report::default() };
-        Findings::read(&mut report, bytes);
+        JobFindings::read(&mut report, bytes);
         report
     }
 
@@ -136,10 +136,10 @@ mod tests {
             ("version 0000002a", &[0, 0, 1, 42]),
         ] {
             let old = arrived(Some(detail), None);
-            assert_eq!(Findings::write(&old).as_deref(), Some(bytes));
+            assert_eq!(JobFindings::write(&old).as_deref(), Some(bytes));
             assert!(old.trouble().is_some() || old.findings.words() == old.detail);
             let trimmed = Report { detail: None, ..old };
-            assert_eq!(Findings::write(&trimmed).as_deref(), Some(bytes));
+            assert_eq!(JobFindings::write(&trimmed).as_deref(), Some(bytes));
             assert_eq!(arrived(None, Some(bytes)), trimmed);
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gms_core::Token;
-use gms_core::event::{Lease, State};
+use gms_core::event::{LeaseStatus, State};
 use gms_core::member::{self, Endpoint, MemberId};
 use gms_core::seeds::{SeedList, SeedName};
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ fn a_joiner_has_no_view_yet() {
 #[test]
 fn contact_that_something_limits_is_a_number() {
     let status = Status {
-        lease: Some(Lease { number: 1, token: Token(1001), until: Timestamp::from_millis(10_000) }),
+        lease: Some(LeaseStatus { number: 1, token: Token(1001), until: Timestamp::from_millis(10_000) }),
         connected_for: Duration::from_secs(9),
         ..alone()
     };

@@ -2,7 +2,7 @@
 //!
 //! The core decides that, for the log too. Status adds each voter's answer, and takes the problems that follow.
 
-use gms_core::diagnosis::{Advice, Evidence, JoinCause, OwnSettings};
+use gms_core::diagnosis::{Advice, JoinCause, JoinEvidence, OwnSettings};
 use gms_core::event::Search;
 use gms_core::replicas::Wait;
 
@@ -23,8 +23,13 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let answers = facts.status.seeds.iter().map(|it| (it.name.clone(), it.answer.clone()));
     let search = &Search::Seeds(answers.collect());
     let stage = replica.stage();
-    let cause =
-        JoinCause::of(&Evidence { own, search, refusal: facts.refusal, clues: &facts.peers.clues, stage });
+    let cause = JoinCause::of(&JoinEvidence {
+        own,
+        search,
+        refusal: facts.refusal,
+        clues: &facts.peers.clues,
+        stage,
+    });
     // A clash has its own words, and may come from an earlier incarnation.
     if matches!(cause, JoinCause::ReplicaWaits(_)) || replica.has_clashed {
         return waits_for_bootstrap(facts, grouping);

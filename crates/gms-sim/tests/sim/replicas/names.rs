@@ -3,7 +3,7 @@
 use std::assert_matches;
 
 use gms_core::event::State;
-use gms_core::replicas::Obstacle;
+use gms_core::replicas::ReunionObstacle;
 
 use super::*;
 
@@ -55,5 +55,5 @@ fn a_site_with_the_same_names_stays_apart() {
     world.pass(T * 10);
     assert_eq!(sizes(&world), [3, 3, 3, 2, 2]);
     let meeting = (0..3).find_map(|host| world.with_engine(host, |it, now| it.replica_report(now))?.meeting);
-    assert_matches!(meeting.unwrap().obstacle, Some(Obstacle::Name(_)));
+    assert_matches!(meeting.unwrap().obstacle, Some(ReunionObstacle::Name(_)));
 }

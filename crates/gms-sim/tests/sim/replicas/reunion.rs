@@ -9,7 +9,7 @@ use std::panic::catch_unwind;
 use gms_core::Token;
 use gms_core::event::State;
 use gms_core::planted::{Planted, plant};
-use gms_core::replicas::{Obstacle, ReplicaReport, Wait};
+use gms_core::replicas::{ReplicaReport, ReunionObstacle, Wait};
 use gms_sim::scenario::{JobCommand, JobLine, Via};
 
 use super::*;
@@ -161,7 +161,7 @@ fn sites_with_a_reused_address_stay_apart() {
     world.inflict(Fault::Heal);
     world.pass(T * 10);
     assert_eq!([0, 3].map(|host| world.view(host).token().0 - world.view(host).number()), views);
-    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(Obstacle::Strangers));
+    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(ReunionObstacle::Strangers));
 }
 
 //= docs/protocol.md#rp-25
@@ -204,7 +204,7 @@ fn a_cluster_ends_only_if_it_could_join() {
     world.inflict(Fault::Heal);
     world.cut(3, 1..3);
     world.pass(T * 9);
-    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(Obstacle::Unreachable));
+    assert_eq!(report(&mut world, 3).meeting.unwrap().obstacle, Some(ReunionObstacle::Unreachable));
     assert!(world.has_lease(3));
     world.inflict(Fault::Heal);
     world.wait(T * 6, |world| world.is_whole(4));

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use gms_core::diagnosis::{AdvertiseHint, Outsider, Reply};
+use gms_core::diagnosis::{AdvertiseHint, JoinReply, Outsider};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::transport::SendFailure;
 
@@ -35,7 +35,7 @@ impl Answers<'_> {
         let replies = self.replies();
         let outsider = self.outsider(&replies, false);
         let (listed, advertised) = outsider.detours().next()?;
-        let Some((_, Reply::Peer(coordinator))) = replies.iter().find(|(at, _)| *at == listed) else {
+        let Some((_, JoinReply::Peer(coordinator))) = replies.iter().find(|(at, _)| *at == listed) else {
             return None;
         };
         // On a new port, late answers to the first probes can't pass for answers to this one.
@@ -74,21 +74,25 @@ impl Answers<'_> {
         findings.insert(first.unwrap_or(findings.len()), finding);
     }
 
-    fn outsider<'r>(&self, replies: &'r [(SocketAddr, Reply<'r>)], is_unreachable: bool) -> Outsider<'r> {
+    fn outsider<'r>(&self, replies: &'r [(SocketAddr, JoinReply<'r>)], is_unreachable: bool) -> Outsider<'r> {
         let replica_hosts = replicas::hosts(self.here.args).map(|hosts| hosts.len());
         let is_local = |addr: SocketAddr| network::is_own(addr.ip());
         Outsider { own: self.here.advertised, replies, replica_hosts, is_unreachable, is_local }
     }
 
-    fn replies(&self) -> Vec<(SocketAddr, Reply<'_>)> {
+    fn replies(&self) -> Vec<(SocketAddr, JoinReply<'_>)> {
         let own = self.seeds.iter().filter(|seed| seed.is_here).filter_map(|seed| seed.found.first());
-        let mut replies: Vec<_> = own.map(|addr| (*addr, Reply::ThisProcess)).collect();
+        let mut replies: Vec<_> = own.map(|addr| (*addr, JoinReply::ThisProcess)).collect();
         for (addr, heard) in self.seeds.iter().filter_map(Seed::address).zip(self.heard) {
             let reply = match &heard.info {
-                Some(info) if self.running.is_some_and(|own| own.sender == info.sender) => Reply::ThisProcess,
-                Some(info) if info.cluster_name == self.here.args.cluster_in_messages() => Reply::Peer(info),
-                None if !matches!(heard.failure, Some(SendFailure::Misfit(_))) => Reply::Nobody,
-                _ => Reply::Misfit,
+                Some(info) if self.running.is_some_and(|own| own.sender == info.sender) => {
+                    JoinReply::ThisProcess
+                }
+                Some(info) if info.cluster_name == self.here.args.cluster_in_messages() => {
+                    JoinReply::Peer(info)
+                }
+                None if !matches!(heard.failure, Some(SendFailure::Misfit(_))) => JoinReply::Nobody,
+                _ => JoinReply::Misfit,
             };
             replies.push((addr, reply));
         }

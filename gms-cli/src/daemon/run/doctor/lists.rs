@@ -2,7 +2,7 @@
 //!
 //! Which list is right follows only from all answers together, so no single seed's finding can say it.
 
-use gms_core::diagnosis::{Lists, Mismatch};
+use gms_core::diagnosis::{Mismatch, SeedLists};
 use gms_core::seeds::SeedList;
 
 use super::ask::{Heard, Question};
@@ -26,7 +26,7 @@ pub(super) async fn add_step(
         |finding: &Finding| finding.grade == Grade::Problem && differing.contains(&finding.about);
     let Some(last) = findings.iter().rposition(has_general_step) else { return };
     let answers = asked().filter_map(|(seed, heard)| Some((seed.address()?, heard.info.as_ref()?)));
-    let lists = Lists {
+    let lists = SeedLists {
         own: &question.seeds,
         is_listed: seeds.iter().any(|seed| seed.is_here),
         is_stored: matches!(settings::stored_seeds(here.args), Ok(Some(_))),

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gms_core::diagnosis::UNRESOLVED_ADVICE;
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::replicas::{LoopbackName, ReplicaSetup, bootstrap_advice};
-use gms_core::seeds::{Join, Origin};
+use gms_core::seeds::{Join, ListOrigin};
 use gms_core::view::View;
 
 use super::ask::{Heard, Question, is_automatic};
@@ -141,7 +141,7 @@ fn clusters(args: &RunArgs, heard: &[Heard], running: Option<&ClusterInfo>) -> F
     } else {
         let bootstrap =
             bootstrap_advice(args.member.voters != Some(0), heard.iter().any(|it| it.info.is_none()));
-        let first = if infos().any(|info| info.seeds.origin() == Origin::Cluster) {
+        let first = if infos().any(|info| info.seeds.origin() == ListOrigin::Cluster) {
             "bring back the missing voters (see gms status); or"
         } else {
             "when the replicas are up,"

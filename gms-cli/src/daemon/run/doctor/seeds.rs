@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use gms_core::Token;
-use gms_core::diagnosis::{Advice, Clues, Evidence, JoinCause, Mismatch, OwnSettings, first_start_step};
+use gms_core::diagnosis::{Advice, Clues, JoinCause, JoinEvidence, Mismatch, OwnSettings, first_start_step};
 use gms_core::event::{Search, SeedAnswer};
 use gms_core::protocol::message::ClusterInfo;
 use gms_core::seeds::{SeedList, SeedName};
@@ -223,7 +223,7 @@ fn wrong_port(here: Here<'_>, question: &Question) -> Option<Advice> {
     let answers = question.seeds.names().iter().map(|it| (it.clone(), SeedAnswer::NoAnswer));
     let search = Search::Seeds(answers.collect());
     let evidence =
-        Evidence { own: &own, search: &search, refusal: None, clues: &Clues::default(), stage: None };
+        JoinEvidence { own: &own, search: &search, refusal: None, clues: &Clues::default(), stage: None };
     let cause = JoinCause::of(&evidence);
     matches!(cause, JoinCause::WrongPort(_)).then(|| cause.advice(&own))
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crate::model::roles::claim::{ClaimRequest, ClaimState, ClientTurn};
 use crate::model::roles::refusals::ClaimError;
-use crate::model::roles::request::Kind;
+use crate::model::roles::request::RequestKind;
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::node::Node;
@@ -27,11 +27,11 @@ use super::refusals::{obstacle, wait_reason};
 impl ClaimRequest {
     /// A role or a share of a group for the member's own process.
     pub(crate) fn own_role(name: impl Into<String>, shards: Option<u16>) -> Self {
-        Self { kind: Kind::default(), shards, ..Self::role(name) }
+        Self { kind: RequestKind::default(), shards, ..Self::role(name) }
     }
 
     pub(crate) fn is_own_role(&self) -> bool {
-        self.kind == Kind::default()
+        self.kind == RequestKind::default()
     }
 }
 

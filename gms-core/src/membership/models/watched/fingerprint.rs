@@ -5,7 +5,7 @@
 //! member that its peers try to remove.
 
 use super::{Flaw, Flight, Peer, Setting, TICK, World, at, numbered};
-use crate::facts::contacts::Shown;
+use crate::facts::contacts::ShownView;
 use crate::membership::models::digest_of;
 use crate::testing::*;
 
@@ -30,7 +30,7 @@ impl World {
         let removal_votes =
             (may_vote_in, peer.removal_votes.oldest_grant().is_some(), peer.removal_votes.is_empty());
         let record = self.peers[setting.victim].contacts.get(&id(numbered(who)));
-        let ack_age = |shown: Shown| {
+        let ack_age = |shown: ShownView| {
             let sent = record.and_then(|it| it.acked(|other| other == shown));
             capped_ticks(sent.map(|sent| at(self.tick).since(sent)), setting.lease_ticks)
         };
@@ -70,10 +70,10 @@ fn capped_ticks(age: Option<Duration>, cap: u64) -> u64 {
 }
 
 /// Returns each pair of installed view and accepted change that a message header can report.
-fn shown(setting: &Setting) -> impl Iterator<Item = Shown> {
+fn shown(setting: &Setting) -> impl Iterator<Item = ShownView> {
     setting.views.iter().enumerate().flat_map(|(number, view)| {
         let tag = setting.views.get(number + 1).map(|next| next.digest().tag());
-        let shown = |accepted| Shown { view: view.id(), accepted };
+        let shown = |accepted| ShownView { view: view.id(), accepted };
         [Some(shown(None)), tag.map(|tag| shown(Some(tag)))].into_iter().flatten()
     })
 }

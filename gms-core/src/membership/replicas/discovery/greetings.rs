@@ -15,7 +15,7 @@ use crate::seeds::{SEEDS_MAX, SeedList};
 use crate::time::Timestamp;
 use crate::view::View;
 
-use super::{Discovery, Request};
+use super::{Discovery, DiscoveryRequest};
 
 /// What a request reveals of its sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,8 +45,9 @@ impl Discovery {
 
     /// Returns when we last asked back a replica that has not responded since.
     pub(crate) fn awaits_asker_since(&self) -> Option<Timestamp> {
-        let is_open =
-            |request: &Request| self.response_at(&request.to).is_none_or(|it| it.asked_at < request.at);
+        let is_open = |request: &DiscoveryRequest| {
+            self.response_at(&request.to).is_none_or(|it| it.asked_at < request.at)
+        };
         self.requests.iter().rfind(|it| it.asker.is_some() && is_open(it)).map(|it| it.at)
     }
 

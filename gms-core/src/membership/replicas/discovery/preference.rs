@@ -13,17 +13,17 @@ use std::time::Duration;
 
 use crate::member::ClusterId;
 use crate::message::ClusterInfo;
-use crate::seeds::personal::Origin;
+use crate::seeds::personal::ListOrigin;
 use crate::seeds::{SeedList, quorum};
 use crate::time::Timestamp;
 use crate::view::View;
 
-use super::{Discovery, Peer, Response};
+use super::{DiscoveredPeer, Discovery, Response};
 
 /// Counts the seats of `own` that speak for a cluster with the list `other`.
 fn likeness(own: &SeedList, other: &SeedList) -> usize {
     // A placeholder or a call has one seat, which no cluster has. Any cluster of replicas will do.
-    if matches!(own.origin(), Origin::Settings | Origin::Call) {
+    if matches!(own.origin(), ListOrigin::Settings | ListOrigin::Call) {
         return other.has_personal_seat().into();
     }
     own.seats_shared_with(other)
@@ -74,7 +74,7 @@ impl Discovery {
         self.mark_strays(own);
         let has_found = self.working().next().is_some();
         self.found_at = has_found.then_some(found_at);
-        let has_result = |peer: &Peer| {
+        let has_result = |peer: &DiscoveredPeer| {
             peer.response.is_some()
                 || peer.failure.is_some()
                 || peer.is_silent

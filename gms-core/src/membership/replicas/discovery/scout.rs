@@ -20,7 +20,7 @@ use crate::message::{Asked, ClusterInfo};
 use crate::time::Timestamp;
 use crate::view::View;
 
-use super::{Discovery, Request};
+use super::{Discovery, DiscoveryRequest};
 
 /// How many requests a response may lag behind.
 const REQUESTS_MAX: usize = 8;
@@ -38,7 +38,7 @@ pub(super) struct Scout {
     tries: usize,
     /// The coordinator of another working cluster that has answered.
     pub(super) second_cluster: Option<SocketAddr>,
-    requests: VecDeque<Request>,
+    requests: VecDeque<DiscoveryRequest>,
     /// Counts the requests, so that the addresses take turns.
     sent: usize,
     /// Whether the last one looked for a cluster to join.
@@ -79,7 +79,7 @@ impl Scout {
         self.other_family = sorted;
     }
 
-    fn request(&self, nonce: Asked) -> Option<Request> {
+    fn request(&self, nonce: Asked) -> Option<DiscoveryRequest> {
         self.requests.iter().copied().find(|request| request.nonce == nonce)
     }
 
@@ -186,7 +186,7 @@ impl Discovery {
         if self.scout.requests.len() == REQUESTS_MAX {
             self.scout.requests.pop_front();
         }
-        self.scout.requests.push_back(Request { nonce, to, at: now, on_stream, asker: None });
+        self.scout.requests.push_back(DiscoveryRequest { nonce, to, at: now, on_stream, asker: None });
         self.scout.sent = self.scout.sent.wrapping_add(1);
     }
 
@@ -202,7 +202,11 @@ impl Discovery {
     }
 
     /// Handles the response to such a request. Returns the request if it has found a cluster to join.
-    pub(super) fn handle_scouted(&mut self, cluster_name: &str, info: &ClusterInfo) -> Option<Request> {
+    pub(super) fn handle_scouted(
+        &mut self,
+        cluster_name: &str,
+        info: &ClusterInfo,
+    ) -> Option<DiscoveryRequest> {
         let request = self.scout.request(info.asked)?;
         self.scout.unheard.remove(&request.to);
         let membership = info.membership.as_ref()?;

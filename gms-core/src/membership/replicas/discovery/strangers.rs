@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::member::ClusterId;
 use crate::membership::replicas::{ReplicaSetup, Reunite};
 use crate::message::ClusterInfo;
-use crate::seeds::personal::{Mode, Origin};
+use crate::seeds::personal::{ListOrigin, Mode};
 use crate::seeds::{SeedList, quorum};
 use crate::time::Timestamp;
 
@@ -77,14 +77,14 @@ impl Site {
     pub(crate) fn mark_strangers(&self, setup: &ReplicaSetup, own: &SeedList, discovery: &mut Discovery) {
         planted!(RestartsJoinStrangers => return);
         // Only a replica that remembers a cluster, and voters that it decided, has a site to return to.
-        let has_site = self.cluster.is_some() && !self.is_given_up && own.origin() == Origin::Cluster;
+        let has_site = self.cluster.is_some() && !self.is_given_up && own.origin() == ListOrigin::Cluster;
         // These two settings ask to merge with any cluster of the same name and key.
         let avoids_strangers = has_site && !setup.members_only && setup.reunite != Reunite::Always;
         let last_cluster = discovery.last_cluster;
         let is_unknown = |info: &ClusterInfo| {
             avoids_strangers
                 // A cluster of replicas has chosen the peer's voters.
-                && (info.seeds.mode(), info.seeds.origin()) == (Mode::Automatic, Origin::Cluster)
+                && (info.seeds.mode(), info.seeds.origin()) == (Mode::Automatic, ListOrigin::Cluster)
                 // None of them is one of our voters, or this replica.
                 && own.seats_shared_with(&info.seeds) == 0
                 && info.seeds.seat(&setup.seat).is_none()

@@ -16,7 +16,7 @@ use crate::wire::container::JoinDigest;
 
 /// What keeps two clusters from becoming one.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Obstacle {
+pub enum ReunionObstacle {
     /// The other coordinator sends no view.
     #[error("no connection gets through to the other coordinator")]
     NoView,
@@ -43,7 +43,7 @@ pub enum Obstacle {
     Unreachable,
 }
 
-impl Obstacle {
+impl ReunionObstacle {
     /// Returns what an operator can do.
     pub const fn advice(&self) -> &'static str {
         match self {
@@ -77,14 +77,14 @@ pub(super) fn most_voters(view: &View, are: impl Fn(&Member) -> bool) -> bool {
 }
 
 /// Returns why this cluster can neither lift nor end.
-fn within(view: &View) -> Option<Obstacle> {
-    (view.seeds().mode() != Mode::Automatic).then_some(Obstacle::FixedSeeds)
+fn within(view: &View) -> Option<ReunionObstacle> {
+    (view.seeds().mode() != Mode::Automatic).then_some(ReunionObstacle::FixedSeeds)
 }
 
 /// Returns why this cluster can't lift its tokens.
-pub(crate) fn to_lift(view: &View) -> Option<Obstacle> {
+pub(crate) fn to_lift(view: &View) -> Option<ReunionObstacle> {
     let can_store = |voter: &Member| voter.replica().is_some_and(|it| !it.has_broken_disk);
-    within(view).or_else(|| (!most_voters(view, can_store)).then_some(Obstacle::BrokenDisks))
+    within(view).or_else(|| (!most_voters(view, can_store)).then_some(ReunionObstacle::BrokenDisks))
 }
 
 /// Without leases, joiners take any timing, and one member's wire version keeps only that member out.
@@ -98,7 +98,7 @@ fn settings_fit(older: &View, younger: &View) -> bool {
 
 /// Returns why the members of `younger` must not, or could not, join `older`.
 //= docs/protocol.md#rp-22
-pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
+pub(super) fn between(older: &View, younger: &View) -> Option<ReunionObstacle> {
     let is_shared = |digest| {
         planted!(StrangersReunite => return true);
         [older, younger].iter().all(|view| most_voters(view, |it| it.lineage().join_digest == Some(digest)))
@@ -107,10 +107,10 @@ pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
         return Some(obstacle);
     }
     if !older.voters().filter_map(|voter| voter.lineage().join_digest).any(is_shared) {
-        return Some(Obstacle::Strangers);
+        return Some(ReunionObstacle::Strangers);
     }
     if !settings_fit(older, younger) {
-        return Some(Obstacle::Settings);
+        return Some(ReunionObstacle::Settings);
     }
     let mut all: BTreeMap<_, _> = older.records().map(|m| (&m.name, m.endpoint)).collect();
     // At the same address, one of the two is a dead incarnation.
@@ -121,6 +121,6 @@ pub(super) fn between(older: &View, younger: &View) -> Option<Obstacle> {
     // A taken name keeps only its member out. But a second site with the same names would just end.
     let is_copy = clashes == younger.len() && clashes * 2 > older.len();
     let clash = younger.records().next().filter(|_| is_copy);
-    let too_large = (all.len() > MEMBERS_MAX).then_some(Obstacle::TooLarge);
-    clash.map(|m| Obstacle::Name(m.name.clone())).or(too_large).or_else(|| to_lift(older))
+    let too_large = (all.len() > MEMBERS_MAX).then_some(ReunionObstacle::TooLarge);
+    clash.map(|m| ReunionObstacle::Name(m.name.clone())).or(too_large).or_else(|| to_lift(older))
 }

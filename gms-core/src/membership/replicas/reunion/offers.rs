@@ -22,7 +22,7 @@ use crate::view::roles::decoded::{JobChange, SCHEDULES_MAX};
 use crate::view::{View, ViewId};
 
 use super::FRESH_FOR;
-use super::schedules::Schedules;
+use super::schedules::CopiedSchedules;
 
 /// For how many member timeouts a joiner repeats its offer.
 const OFFERS_FOR: u32 = 12;
@@ -31,7 +31,7 @@ const OFFERS_FOR: u32 = 12;
 #[derive(Debug, Default)]
 pub(crate) struct Offer {
     jobs: BTreeMap<String, JobRecord>,
-    copied: Schedules,
+    copied: CopiedSchedules,
     until: Timestamp,
     send_at: Timestamp,
 }

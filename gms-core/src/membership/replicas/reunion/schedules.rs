@@ -23,7 +23,7 @@ enum Item {
 
 /// The copying from one cluster.
 #[derive(Debug, Default)]
-pub(super) struct Schedules {
+pub(super) struct CopiedSchedules {
     /// What our view has had, by job. An operator or a hook may have removed it since.
     seen: BTreeSet<(String, Item)>,
 }
@@ -33,7 +33,7 @@ pub(super) fn wanted_in(view: &View) -> impl Iterator<Item = (&str, &JobRecord)>
     view.scheduled_roles().into_iter().filter_map(|role| Some((role, view.job_record(role)?)))
 }
 
-impl Schedules {
+impl CopiedSchedules {
     /// Returns the changes that the view after `own` needs, given the other cluster's `jobs`.
     //= docs/protocol.md#rp-27
     pub(super) fn missing<'a>(

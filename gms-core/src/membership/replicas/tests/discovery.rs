@@ -87,7 +87,7 @@ fn a_name_with_both_families_lists_each_replica_once() {
     let mut discovery = with_listed(&[1]);
     let addresses =
         ["[fd00::2]:7790", "[::ffff:10.0.0.2]:7790", "10.0.0.2:7790"].map(|it| it.parse().unwrap());
-    discovery.handle_listing(at(1), Listing { addresses: addresses.into(), ..listing(1, &[1]) });
+    discovery.handle_listing(at(1), DnsListing { addresses: addresses.into(), ..listing(1, &[1]) });
     assert_eq!(discovery.listed(), [addr(1)]);
 }
 
@@ -144,7 +144,7 @@ fn an_address_is_a_dead_end_unless_a_member_answers_there() {
 fn the_other_family_is_silent_if_it_has_more_replicas() {
     for (count, silent) in [(1, 0), (3, 3)] {
         let others = (1..=count).map(|n| format!("[fd00::{n}]:7790").parse().unwrap());
-        let both = Listing { addresses: others.chain([addr(0)]).collect(), ..listing(0, &[0]) };
+        let both = DnsListing { addresses: others.chain([addr(0)]).collect(), ..listing(0, &[0]) };
         let mut ours = Discovery::new(addr(0));
         ours.handle_listing(at(0), both);
         assert_eq!(ours.digest, with_listed(&[0]).digest, "0.1.11 hashes only its own family");
@@ -176,7 +176,7 @@ fn a_lone_replica_lacks_nobody_if_only_it_is_listed() {
         assert_eq!(with_listed(hosts).reaches_most(&view), is_whole, "{hosts:?}");
     }
     let mut discovery = Discovery::new(addr(0));
-    discovery.handle_listing(at(0), Listing { unresolved: 1, ..listing(0, &[0]) });
+    discovery.handle_listing(at(0), DnsListing { unresolved: 1, ..listing(0, &[0]) });
     assert!(!discovery.reaches_most(&view));
 }
 
@@ -185,7 +185,7 @@ fn a_lone_replica_lacks_nobody_if_only_it_is_listed() {
 fn an_unresolved_name_is_one_silent_address() {
     for (members, unresolved, is_whole) in [(2, 1, true), (2, 2, false), (3, 2, true), (1, 1, false)] {
         let mut discovery = Discovery::new(addr(0));
-        discovery.handle_listing(at(0), Listing { unresolved, ..listing(0, &[0, 1]) });
+        discovery.handle_listing(at(0), DnsListing { unresolved, ..listing(0, &[0, 1]) });
         assert_eq!(discovery.reaches_most(&view_of(members)), is_whole, "{members}, {unresolved}");
     }
 }

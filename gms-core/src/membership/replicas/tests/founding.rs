@@ -5,9 +5,9 @@ use std::assert_matches;
 use fastrand::Rng;
 
 use super::super::ReplicaSetup;
-use super::super::founding::{Founding, Permission, Situation};
+use super::super::founding::{FoundingProgress, Permission, Situation};
 use super::super::order::OrderRequest;
-use super::super::report::{BootstrapError, BootstrapProgress, Doubts, Wait};
+use super::super::report::{BootstrapError, BootstrapProgress, ClusterDoubts, Wait};
 use super::*;
 
 /// How replica `n` responds at a time, given the list of the replica under test.
@@ -27,7 +27,7 @@ struct Founder {
     request: OrderRequest,
     ms: u64,
     discovery: Discovery,
-    founding: Founding,
+    founding: FoundingProgress,
     result: Option<Result<BootstrapProgress, BootstrapError>>,
 }
 
@@ -50,7 +50,7 @@ impl Founder {
             request: OrderRequest::default(),
             ms: 0,
             discovery: Discovery::new(addr(0)),
-            founding: Founding::default(),
+            founding: FoundingProgress::default(),
             result: None,
         }
     }
@@ -219,7 +219,7 @@ fn named_losses_need_no_pause_and_allow_no_others() {
 //= docs/protocol.md#rp-19
 #[test]
 fn an_interrupted_order_changes_nothing_or_finishes() {
-    let doubts = Doubts { silent: vec![addr(1), addr(2)], is_unlisted: false };
+    let doubts = ClusterDoubts { silent: vec![addr(1), addr(2)], is_unlisted: false };
     for steps in 1..40 {
         let mut founder = Founder { list: list_of(3), ..Founder::ordered() };
         (0..steps).for_each(|_| _ = founder.step(SILENT));

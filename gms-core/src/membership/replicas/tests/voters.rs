@@ -4,7 +4,7 @@ use crate::seeds::{SeedChange, SeedChangeRefusal, SeedProgress};
 use crate::wire::container::ReplicaField;
 
 use super::super::voters::choice::Electorate;
-use super::super::voters::{Findings, Voters};
+use super::super::voters::{VoterFindings, Voters};
 use super::super::{ReplicaSetup, conversion};
 use super::*;
 
@@ -63,7 +63,7 @@ impl Planner {
     /// Returns who gets an offer at `ms`, and the step.
     fn plan(&mut self, ms: u64) -> (Vec<MemberId>, Option<SeedChange>) {
         hear_all(&mut self.facts, ms);
-        let findings = Findings {
+        let findings = VoterFindings {
             is_acting: true,
             is_removing: self.is_removing,
             restores_schedules: false,

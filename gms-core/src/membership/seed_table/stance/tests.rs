@@ -1,5 +1,5 @@
 use super::Condition::{Broken, Unknown, Working};
-use super::Source::{Caller, Listed, RetiredSeed};
+use super::QuestionSource::{Caller, Listed, RetiredSeed};
 use super::Stance::{Follow, Ignore, Wait};
 use super::*;
 use crate::model::token::Token;

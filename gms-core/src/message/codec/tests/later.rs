@@ -9,10 +9,10 @@ use crate::membership::replicas::changeover;
 use crate::message::codec::decode_message;
 use crate::model::roles::candidacy::{Candidacy, Report, Unfit};
 use crate::model::roles::job::{
-    Action, Cause, Class, Entry, Gap, JobRecord, JobUpdate, Notice, Order, Outcome, Progress, Retry, Run,
-    Terms,
+    Cause, Class, Entry, EntryAction, Gap, JobRecord, JobUpdate, Notice, Order, Outcome, Progress, Retry,
+    Run, Terms,
 };
-use crate::model::roles::request::{Kind, RequestDetails};
+use crate::model::roles::request::{RequestDetails, RequestKind};
 use crate::model::roles::secret::{StoppedTurn, TurnSecret};
 use crate::snapshot::durable::Storage;
 use crate::snapshot::{Snapshot, Summary};
@@ -151,7 +151,8 @@ fn extensions() -> Vec<Example> {
         candidates: Some(vec![Candidacy { label, priority: -7, preempts: true, schedule, report }]),
         is_service: false,
     };
-    let kinds = [Kind { is_client: true, is_lock: false }, Kind { is_client: false, is_lock: true }];
+    let kinds =
+        [RequestKind { is_client: true, is_lock: false }, RequestKind { is_client: false, is_lock: true }];
     let requests = Requests { details: [(0, request)].into(), ..Requests::default() };
     let summary =
         Summary { token: Token(8), timing: message_of_seed(1), wire: WireVersion(3), has_schedules: true };
@@ -166,13 +167,13 @@ fn extensions() -> Vec<Example> {
 
 fn updates() -> Vec<Example> {
     let actions = [
-        Action::Announce(Some(1)),
-        Action::Start { slot_ms: 1, missed: 2, next_ms: Some(3) },
-        Action::End(Outcome::Exited(1)),
-        Action::Manual { slot_ms: 1 },
-        Action::Skip { slot_ms: 1, missed: 2, next_ms: Some(3) },
-        Action::Retry(Retry::new(1, Outcome::TimedOut)),
-        Action::Stop,
+        EntryAction::Announce(Some(1)),
+        EntryAction::Start { slot_ms: 1, missed: 2, next_ms: Some(3) },
+        EntryAction::End(Outcome::Exited(1)),
+        EntryAction::Manual { slot_ms: 1 },
+        EntryAction::Skip { slot_ms: 1, missed: 2, next_ms: Some(3) },
+        EntryAction::Retry(Retry::new(1, Outcome::TimedOut)),
+        EntryAction::Stop,
     ];
     let entries = actions.map(|action| JobUpdate {
         entry: Some(Entry { noticed: 6, ..Entry::new(Token(4), Token(5), action) }),
@@ -222,7 +223,7 @@ fn appended() -> Vec<Example> {
         startup_grace: Duration::from_secs(8),
         wire: WireVersion(4),
         schedules: None,
-        results: vec![("job".into(), Entry::new(Token(9), Token(10), Action::End(Outcome::Killed(11))))],
+        results: vec![("job".into(), Entry::new(Token(9), Token(10), EntryAction::End(Outcome::Killed(11))))],
     };
     assert_eq!(Snapshot::decode(&snapshot.encode()).as_ref(), Some(&snapshot));
     vec![("row-passed".into(), row.into_bytes()), ("memo-results".into(), snapshot.encode())]

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Origin;
+use super::LineOrigin;
 
 /// A set of hosts, with a bit for each place in [`Hosts::list`].
 pub(crate) type HostSet = u16;
@@ -45,7 +45,7 @@ enum Presence {
 /// A job's place in a crontab.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Listing {
-    pub(crate) origin: Origin,
+    pub(crate) origin: LineOrigin,
     /// The hosts whose last valid file had the job.
     pub(crate) have: HostSet,
     /// The hosts that had it, and changed to a valid file without it.

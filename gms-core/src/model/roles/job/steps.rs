@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::model::token::Token;
 
-use super::{Action, Entry, Gap, Notice, Order, Outcome, Progress, Run};
+use super::{Entry, EntryAction, Gap, Notice, Order, Outcome, Progress, Run};
 
 impl Progress {
     /// Returns the newest run that has an outcome, even from before a gap or a pause.
@@ -67,7 +67,7 @@ impl Progress {
             self.notices.rotate_left(1);
         }
         if self.running.is_some_and(|run| run.turn == turn) {
-            if let Action::Skip { slot_ms, missed, next_ms } = action {
+            if let EntryAction::Skip { slot_ms, missed, next_ms } = action {
                 self.skip_during_run(slot_ms, missed)?;
                 // With a new version, the owner would start its run again.
                 return Some(Self { next_ms, revision: version, ..self });
@@ -119,18 +119,18 @@ impl Progress {
     }
 
     //= docs/protocol.md#sc-4
-    fn end_attempt(&mut self, action: Action, now_ms: u64, took_ms: Option<u32>) -> Option<()> {
+    fn end_attempt(&mut self, action: EntryAction, now_ms: u64, took_ms: Option<u32>) -> Option<()> {
         let run = self.running.as_mut()?;
         (run.ended_ms, run.took_ms) = (now_ms, took_ms);
         match action {
-            Action::End(Outcome::Missed) => return None,
-            Action::End(outcome) => self.close(outcome),
-            Action::Retry(retry) => {
+            EntryAction::End(Outcome::Missed) => return None,
+            EntryAction::End(outcome) => self.close(outcome),
+            EntryAction::Retry(retry) => {
                 // The run stays open, but belongs to no turn until its next attempt starts.
                 (run.turn, run.failures) = (Token::NONE, run.failures.saturating_add(1));
                 self.retry = Some(retry.scheduled_from(now_ms));
             }
-            Action::Stop => (run.turn, run.stops) = (Token::NONE, run.stops.saturating_add(1)),
+            EntryAction::Stop => (run.turn, run.stops) = (Token::NONE, run.stops.saturating_add(1)),
             _ => return None,
         }
         Some(())
@@ -138,11 +138,11 @@ impl Progress {
 
     /// Applies the action of an owner that has no run in progress. `new` holds its turn and the
     /// current time.
-    fn apply_between_runs(&mut self, action: Action, new: Run) -> Option<()> {
+    fn apply_between_runs(&mut self, action: EntryAction, new: Run) -> Option<()> {
         let is_newer = action.due_ms().is_some_and(|slot_ms| slot_ms > self.through_ms());
         let is_paused = self.paused_ms.is_some();
         match action {
-            Action::Announce(next_ms) => {
+            EntryAction::Announce(next_ms) => {
                 if let Some(due_ms) = self.overdue_ms(new.started_ms)
                     && next_ms.is_none_or(|next_ms| next_ms > due_ms)
                 {
@@ -151,15 +151,15 @@ impl Progress {
                 }
                 self.next_ms = next_ms;
             }
-            Action::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
-            Action::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
+            EntryAction::End(Outcome::Interrupted) if self.running.is_some() => self.give_up_run(),
+            EntryAction::Start { slot_ms, missed, next_ms } if is_newer && !is_paused => {
                 self.start_run(Run { slot_ms, missed, ..new });
                 self.miss(slot_ms, missed);
                 self.next_ms = next_ms;
             }
             // The owner may not know yet that an operator has stopped the run.
-            Action::Start { .. } if self.is_stopping() => self.give_up_run(),
-            Action::Start { slot_ms, next_ms, .. } => {
+            EntryAction::Start { .. } if self.is_stopping() => self.give_up_run(),
+            EntryAction::Start { slot_ms, next_ms, .. } => {
                 // This retries the open run. After a change of schedule, the next slot may still be
                 // unknown.
                 self.next_ms = self.next_ms.or(next_ms);
@@ -172,10 +172,10 @@ impl Progress {
                 planted!(RetryKeepsAttempt => run.attempt -= 1);
             }
             //= docs/protocol.md#sc-10
-            Action::Manual { slot_ms } if is_newer && self.requested_ms.is_some() => {
+            EntryAction::Manual { slot_ms } if is_newer && self.requested_ms.is_some() => {
                 self.start_run(Run { slot_ms, is_manual: true, ..new });
             }
-            Action::Skip { slot_ms, missed, next_ms } if is_newer && !is_paused => {
+            EntryAction::Skip { slot_ms, missed, next_ms } if is_newer && !is_paused => {
                 self.give_up_run();
                 self.miss(slot_ms, missed.saturating_add(1));
                 self.set_result(Run { slot_ms, missed, turn: new.turn, ..Run::default() }, Outcome::Missed);

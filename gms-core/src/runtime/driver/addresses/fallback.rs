@@ -19,7 +19,7 @@ const TEST_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Which address a seed advertises.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Choice {
+pub(super) enum AddressChoice {
     Listed,
     Routed,
     /// The listed one, after the other has failed.
@@ -56,8 +56,8 @@ impl Driver {
             return;
         }
         let fallback = &mut self.addresses.fallback;
-        if fallback.is_unreachable && self.addresses.choice == Choice::Routed {
-            self.addresses.choice = Choice::ListedAgain;
+        if fallback.is_unreachable && self.addresses.choice == AddressChoice::Routed {
+            self.addresses.choice = AddressChoice::ListedAgain;
         }
         if let Some(test) = fallback.test.take_if(|test| test.is_finished()) {
             if let Ok(Some((sources, admitted))) = test.join() {
@@ -99,10 +99,10 @@ impl Driver {
         let hosts = self.engine.setup().replica_hosts();
         let is_literal =
             self.engine.node().seeds().names().iter().chain(hosts).any(|name| name.address() == Some(own));
-        let is_first = self.addresses.choice == Choice::Listed;
+        let is_first = self.addresses.choice == AddressChoice::Listed;
         let is_wrong = is_blocked && !is_literal && is_first || self.addresses.fallback.is_unreachable;
         if is_wrong && admitted != Admitted::OnlyOwn {
-            self.addresses.choice = Choice::Routed;
+            self.addresses.choice = AddressChoice::Routed;
         }
     }
 }

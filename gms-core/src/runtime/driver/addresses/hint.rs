@@ -17,7 +17,7 @@ use crate::diagnosis::outsider::Outsider;
 use crate::event::{Event, JoinRefusal};
 use crate::io::Input;
 use crate::member::canonical;
-use crate::membership::replicas::reunion::obstacle::Obstacle;
+use crate::membership::replicas::reunion::obstacle::ReunionObstacle;
 use crate::message::{Frame, FrameBody};
 use crate::runtime::address::advertise::is_local;
 use crate::runtime::driver::Driver;
@@ -38,12 +38,12 @@ pub(super) struct HintState {
     /// Whether the member has shared a view with a peer at this address.
     has_had_peers: bool,
     /// The newest come first.
-    sources: VecDeque<Source>,
+    sources: VecDeque<JoinerSource>,
 }
 
 /// A joiner that has connected from another IP address than it advertises.
 #[derive(Debug)]
-struct Source {
+struct JoinerSource {
     advertised: SocketAddr,
     ip: IpAddr,
     is_logged: bool,
@@ -62,7 +62,7 @@ impl Driver {
         sources.retain(|it| it.advertised != advertised || it.ip == ip);
         let is_known = sources.iter().any(|it| it.advertised == advertised);
         if ip != advertised.ip() && !ip.is_loopback() && !is_known {
-            sources.push_front(Source { advertised, ip, is_logged: false });
+            sources.push_front(JoinerSource { advertised, ip, is_logged: false });
             sources.truncate(SOURCES_MAX);
         }
     }
@@ -147,6 +147,6 @@ impl Driver {
     fn misses_second_cluster(&self) -> bool {
         let report = self.shared.replica_report.load();
         let meeting = report.as_ref().and_then(|report| report.meeting.as_ref());
-        meeting.is_some_and(|it| it.obstacle == Some(Obstacle::NoView))
+        meeting.is_some_and(|it| it.obstacle == Some(ReunionObstacle::NoView))
     }
 }

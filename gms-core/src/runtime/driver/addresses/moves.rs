@@ -24,7 +24,7 @@ use crate::seeds::SeedName;
 use crate::time::Timestamp;
 
 use super::Addresses;
-use super::fallback::Choice;
+use super::fallback::AddressChoice;
 
 impl Driver {
     /// Moves the member if it has a better address.
@@ -216,7 +216,7 @@ impl Driver {
             seeds.retain(|seed| seed.port() == self.transport.endpoint().addr.port());
             seeds.push(entrance);
         }
-        if self.addresses.choice == Choice::Routed {
+        if self.addresses.choice == AddressChoice::Routed {
             // Hide this host's listed address, which would win over the route's.
             seeds.retain(|seed| !advertise::is_local(*seed));
         }

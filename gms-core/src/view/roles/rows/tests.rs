@@ -8,10 +8,10 @@ use crate::view::ChangeError;
 use crate::view::roles::decoded::JobChange;
 
 /// The rule on a plain list, without pages. All builds must come to the same table.
-fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option<Vec<Role>> {
+fn plainly_changed(rows: &[RoleRow], changes: &[RoleChange], view: &View) -> Option<Vec<RoleRow>> {
     let mut next = rows.to_vec();
     for RoleChange { role: name, owner, to } in changes {
-        let role = owner.map(|owner| Role { name: name.clone(), owner, since: view.id, to: *to });
+        let role = owner.map(|owner| RoleRow { name: name.clone(), owner, since: view.id, to: *to });
         match (rows.iter().position(|row| row.name == *name), role) {
             (Some(place), None) => next[place].to = *to,
             (Some(place), Some(role)) => next[place] = role,
@@ -23,7 +23,8 @@ fn plainly_changed(rows: &[Role], changes: &[RoleChange], view: &View) -> Option
     let mut next: Vec<_> =
         next.iter().filter(|row| row.owner != Owner::Free || is_wanted(&row.name)).cloned().collect();
     next.sort_by(|one, other| one.name.cmp(&other.name));
-    let is_owned = |row: &Role| row.member().map_or_else(|| row.to.is_none(), |owner| view.contains(&owner));
+    let is_owned =
+        |row: &RoleRow| row.member().map_or_else(|| row.to.is_none(), |owner| view.contains(&owner));
     (next.is_sorted_by(|one, other| one.name < other.name) && next.iter().all(is_owned)).then_some(next)
 }
 
@@ -81,7 +82,7 @@ fn history() -> Vec<(View, View)> {
         }
     }
     assert!((250..450).contains(&pairs.len()), "{} changes fit", pairs.len());
-    assert!(view.job_count() > 2 * Role::PAGE_MAX && view.role_count() > 4 * Role::PAGE_MAX);
+    assert!(view.job_count() > 2 * RoleRow::PAGE_MAX && view.role_count() > 4 * RoleRow::PAGE_MAX);
     pairs
 }
 
@@ -93,11 +94,14 @@ fn pages_answer_like_one_table() {
         assert!(roles().all(|role| view.role(&role.name) == Some(role)));
         assert!(view.roles_of(id(3)).eq(roles().filter(|role| role.member() == Some(id(3)))));
         assert!(view.blocked_roles().eq(roles().filter(|role| role.owner == Owner::Blocked)));
-        assert_eq!(view.role_owners().collect::<BTreeSet<_>>(), roles().filter_map(Role::member).collect());
-        let is_shard = |role: &&Role| shard_of(&role.name).is_some_and(|(group, _)| group == "tenants");
+        assert_eq!(
+            view.role_owners().collect::<BTreeSet<_>>(),
+            roles().filter_map(RoleRow::member).collect()
+        );
+        let is_shard = |role: &&RoleRow| shard_of(&role.name).is_some_and(|(group, _)| group == "tenants");
         assert!(view.shards("tenants").map(|(_, role)| role).eq(roles().filter(is_shard)));
 
-        let drains = |role: &Role| view.owner_record(&role.name).is_some_and(|owner| owner.drains);
+        let drains = |role: &RoleRow| view.owner_record(&role.name).is_some_and(|owner| owner.drains);
         let mut handovers: Vec<_> = view.handovers().collect();
         handovers.sort_by_key(|role| &role.name);
         assert!(handovers.into_iter().eq(roles().filter(|role| role.to.is_some() || drains(role))));
@@ -130,7 +134,7 @@ fn with_roles(view: &View, numbers: std::ops::Range<usize>, owner: u8) -> Result
 fn a_change_copies_one_page() {
     let full = with_roles(&view_of(3), 0..ROLES_MAX, 1).unwrap();
     let next = with_roles(&full, 7..8, 2).unwrap();
-    assert_eq!(next.roles.apart_from(&full.roles).count(), Role::PAGE_MAX);
+    assert_eq!(next.roles.apart_from(&full.roles).count(), RoleRow::PAGE_MAX);
     assert_eq!(with_roles(&full, ROLES_MAX..ROLES_MAX + 1, 2), Err(ChangeError::Roles));
 }
 

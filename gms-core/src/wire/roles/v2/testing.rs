@@ -11,9 +11,9 @@ pub(crate) struct Requests {
     pub(crate) updates: BTreeMap<String, JobUpdate>,
 }
 
-pub(crate) fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u8>> {
+pub(crate) fn request_bytes(kinds: &[RequestKind], requests: &Requests) -> Option<Vec<u8>> {
     let bare = RequestDetails::default();
-    let encode = |(index, kind): (usize, &Kind)| {
+    let encode = |(index, kind): (usize, &RequestKind)| {
         EncodedDetails::new(*kind, requests.details.get(&index).unwrap_or(&bare))
     };
     let details: Vec<_> = kinds.iter().enumerate().map(encode).collect();
@@ -21,7 +21,7 @@ pub(crate) fn request_bytes(kinds: &[Kind], requests: &Requests) -> Option<Vec<u
     join_requests(&Vec::from_iter(&details), updates.iter())
 }
 
-pub(crate) fn write_requests(extensions: &mut Vec<Numbered>, kinds: &[Kind], requests: &Requests) {
+pub(crate) fn write_requests(extensions: &mut Vec<Numbered>, kinds: &[RequestKind], requests: &Requests) {
     *extensions = with_request_bytes(extensions, request_bytes(kinds, requests));
 }
 
@@ -30,7 +30,7 @@ impl Member {
     pub(crate) fn set_requests(
         &mut self,
         role_requests: Vec<RoleRequest>,
-        kinds: &[Kind],
+        kinds: &[RequestKind],
         requests: &Requests,
     ) {
         assert_eq!(role_requests.len(), kinds.len());

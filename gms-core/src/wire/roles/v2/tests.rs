@@ -7,7 +7,7 @@ use super::*;
 use crate::message::codec::decode_frame;
 use crate::model::roles::candidacy::Candidacy;
 use crate::roles::testing::Fixture;
-use crate::roles::{Action, Cause, Outcome, Unfit};
+use crate::roles::{Cause, EntryAction, Outcome, Unfit};
 use crate::testing::*;
 use crate::view::roles::decoded::JobChange;
 use crate::wire::extension::STORED_STAMP;
@@ -51,7 +51,7 @@ fn unknown_and_broken_notes_are_skipped() {
     let token = test.facts.view.token();
     let request =
         RequestDetails { addresses: vec![("a".into(), vec![(0, token)])], ..RequestDetails::default() };
-    let mut bytes = request_bytes(&[Kind { is_client: true, is_lock: true }], &only(request)).unwrap();
+    let mut bytes = request_bytes(&[RequestKind { is_client: true, is_lock: true }], &only(request)).unwrap();
     assert_eq!(bytes, [&b"\x03\0\0\x02\0\x0c\x01a\0\0"[..], &token.0.to_be_bytes()].concat());
     bytes.splice(1..1, *b"\0\0\x63\0\x01x");
     for length in 0..=bytes.len() {
@@ -69,7 +69,7 @@ fn candidates_keep_their_bytes() {
     [1, 2].into_iter().for_each(|n| test.install(test.amended(&id(n), |m| m.roles.clear())));
     let said = Candidacy { priority: -2, schedule: Some("s".into()), ..Candidacy::default() };
     let request = RequestDetails { candidates: Some(vec![said.clone()]), ..RequestDetails::default() };
-    let mut bytes = request_bytes(&[Kind::default()], &only(request)).unwrap();
+    let mut bytes = request_bytes(&[RequestKind::default()], &only(request)).unwrap();
     assert_eq!(bytes, b"\x0c\0\0\x03\0\x0c\0\x03\0\x01\x01s\0\0\0\0\0\0");
     test.install(test.amended(&id(0), with_bytes(&bytes)));
     assert_eq!(test.facts.view.candidacies("job")[0].1, said);
@@ -103,7 +103,7 @@ fn only_requests_may_be_large() {
 fn a_service_costs_one_flag() {
     let (requests, mut extensions) =
         (only(RequestDetails { is_service: true, ..RequestDetails::default() }), Vec::new());
-    write_requests(&mut extensions, &[Kind::default()], &requests);
+    write_requests(&mut extensions, &[RequestKind::default()], &requests);
     assert_eq!(extensions, [(1, vec![16])]);
     assert_eq!(read_details(&extensions, 1), requests.details);
 }
@@ -115,7 +115,7 @@ fn a_view_decodes_only_what_changed_and_a_joiner_decodes_the_same() {
     requests.updates.insert("job".into(), JobUpdate { forget: true, ..JobUpdate::default() });
     for n in [1, 3] {
         test.install(
-            test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[Kind::default()], &requests)),
+            test.amended(&id(n), |m| m.set_requests(m.roles.clone(), &[RequestKind::default()], &requests)),
         );
     }
     let remember = |view: &View, role: &str, since_ms| {
@@ -150,7 +150,7 @@ fn version_three_has_no_further_variants() {
         (0..=250).filter(|variant| read_value::<T>(&[*variant, 0, 0, 0, 0]).is_some()).count()
     }
     assert_eq!(
-        [variants::<Cause>(), variants::<Unfit>(), variants::<Outcome>(), variants::<Action>()],
+        [variants::<Cause>(), variants::<Unfit>(), variants::<Outcome>(), variants::<EntryAction>()],
         [12, 2, 4, 7]
     );
     // The twelfth cause travels as a field.

@@ -8,7 +8,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::roles::job::{Action, Entry, Outcome, Progress, Run};
+use crate::model::roles::job::{Entry, EntryAction, Outcome, Progress, Run};
 use crate::wire::fields::{value_of, write_field};
 
 pub(super) const STOP: u8 = 40;
@@ -73,7 +73,7 @@ pub(super) fn read_progress(it: &mut Progress, tag: u8, field: &[u8]) -> Option<
 }
 
 pub(super) fn write_entry(bytes: &mut Vec<u8>, entry: Entry) {
-    if let Action::End(outcome) = entry.action {
+    if let EntryAction::End(outcome) = entry.action {
         write_field(bytes, UPDATE_OUTCOME, NewerOutcome::of(outcome));
     }
     write_field(bytes, UPDATE_TOOK, entry.took_ms);
@@ -81,7 +81,7 @@ pub(super) fn write_entry(bytes: &mut Vec<u8>, entry: Entry) {
 
 pub(super) fn read_entry(entry: &mut Entry, tag: u8, field: &[u8]) {
     match (tag, &mut entry.action) {
-        (UPDATE_OUTCOME, Action::End(outcome)) => restore(outcome, value_of(field)),
+        (UPDATE_OUTCOME, EntryAction::End(outcome)) => restore(outcome, value_of(field)),
         (UPDATE_TOOK, _) => entry.took_ms = value_of(field),
         _ => {}
     }

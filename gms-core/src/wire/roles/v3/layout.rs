@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::roles::candidacy::{self, Unfit};
-use crate::model::roles::job::{self, Action, Cause, Outcome};
+use crate::model::roles::job::{self, Cause, EntryAction, Outcome};
 use crate::model::token::Token;
 
 #[derive(Serialize, Deserialize)]
@@ -42,16 +42,16 @@ pub(super) struct Run {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Update {
+pub(super) struct JobUpdate {
     /// The owner's turn, the version that the action applies to, and the action.
-    pub(super) entry: Option<(Token, Token, Action)>,
+    pub(super) entry: Option<(Token, Token, EntryAction)>,
     pub(super) ended: Option<(Token, Cause)>,
     pub(super) is_orphaned: bool,
     pub(super) forget: bool,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Candidate {
+pub(super) struct Candidacy {
     pub(super) label: Option<String>,
     pub(super) priority: i32,
     pub(super) preempts: bool,
@@ -103,7 +103,7 @@ impl Run {
     }
 }
 
-impl Update {
+impl JobUpdate {
     pub(super) fn into_model(self) -> job::JobUpdate {
         let Self { entry, ended, is_orphaned, forget } = self;
         let entry = entry.map(|(turn, after, action)| job::Entry::new(turn, after, action));
@@ -111,7 +111,7 @@ impl Update {
     }
 }
 
-impl Candidate {
+impl Candidacy {
     pub(super) fn into_model(self) -> candidacy::Candidacy {
         let Self { label, priority, preempts, schedule, report } = self;
         let Report { unfit, detail, restarts, last_exit, failing, stopped } = report;
