@@ -3,7 +3,7 @@
 //! Each setting also says what happens when it is too small or too large, and what Geode calls it.
 //!
 //! [`Timing`] belongs to the cluster: it is fixed at bootstrap and replicated in the view.
-//! [`Config`] belongs to one member. The *seeds* are the voting members.
+//! [`Config`] belongs to one member. The *seeds* are the addresses of the voters.
 //!
 //! Members form a ring, in which each is the *watcher* of the next. A watcher checks a silent
 //! member and then reports it to the *coordinator*, the leader, which makes a *final check* before

@@ -21,8 +21,8 @@
 //!
 //! - the *claims*, which are clients' registrations for [`roles`] and locks;
 //! - the rejoin backoff;
-//! - what is on disk: the list of seeds (voting members), and a [`Snapshot`] of the
-//!   cluster's timing, fencing token and job schedules.
+//! - what is on disk: the seed list, and a [`Snapshot`] of the cluster's timing, fencing token and
+//!   job schedules.
 //!
 //! After [`Output::Ended`], call [`Engine::plan_rejoin`]. Unless that ends the member, keep driving the
 //! engine, and replace it by [`Engine::rejoin`] once that [is due](Engine::is_rejoin_due).
@@ -109,7 +109,7 @@ pub struct Setup {
     pub stored_seeds: Option<SeedList>,
     /// The snapshot that was on disk at the start.
     pub stored_snapshot: Option<Snapshot>,
-    /// Whether it asks for durable schedules: a run then starts only after a majority of the seeds
+    /// Whether it asks for durable schedules: a run then starts only after a majority of the voters
     /// has the job's state on disk. That needs `stores_seeds`.
     pub durable_schedules: bool,
     /// The largest token that was on disk at the start.

@@ -1,11 +1,11 @@
 //! The [`Event`]s that a member reports to its application, and its [`Status`].
 //!
-//! The *seeds* are the voting members, and the *coordinator* is the seed that proposes
+//! The *seeds* are the addresses of the voters, and the *coordinator* is the voter that proposes
 //! [views](crate::view). A *role* is a job or lock with one owner at a time, and a *turn* is
 //! one term of ownership.
 //!
 //! A member may act for the cluster only while it has a *lease*, which contact with a majority of
-//! the seeds renews. A *token* is a fencing token: a growing number with which a store can reject
+//! the voters renews. A *token* is a fencing token: a growing number with which a store can reject
 //! writes from former owners. A process gets a new id, or *incarnation*, each time it joins.
 
 use std::net::SocketAddr;
@@ -89,7 +89,7 @@ pub enum ExclusionCause {
     Unknown,
     /// Too many seeds restarted: the remaining ones can't form a majority.
     MajorityRestarted,
-    /// A majority of the seeds is up again, but too few of them are still in this member's view.
+    /// A majority of the voters is up again, but too few of them are still in this member's view.
     /// Also ends a first start that lacks a founder.
     MajorityElsewhere,
     /// The seeds have formed another working cluster.

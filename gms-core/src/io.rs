@@ -6,7 +6,7 @@
 //! - A *note* is an auxiliary message whose delivery is not reported.
 //! - A *probe* checks a member over a new connection.
 //! - A *watch* is an idle connection whose end signals a crash.
-//! - The *seeds* are the voting members, and a *role* is a job or lock with one owner at a time.
+//! - The *seeds* are the addresses of the voters, and a *role* is a job or lock with one owner at a time.
 //! - The members that ask for a role are its *candidates*. *Shards* are a group of numbered roles.
 //! - A process has a new id (*incarnation*) after each join.
 //! - A [`Snapshot`] has the timing, fencing token and job schedules, for use after a restart.
@@ -371,7 +371,7 @@ pub enum Command {
         /// last. The operator vouches that they will start with the cluster's seed list.
         confirmed: Vec<SeedName>,
     },
-    /// Continue without a majority of the seeds, which is permanently lost.
+    /// Continue without a majority of the voters, which is permanently lost.
     Recover {
         /// The seeds that are permanently lost.
         lost: Vec<SeedName>,

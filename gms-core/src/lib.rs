@@ -2,8 +2,8 @@
 //! every survivor the same list of who is alive. It builds on Apache Geode's failure detector.
 //!
 //! That list is a [`View`], and views are numbered. When a process joins, leaves or dies, the
-//! members agree on the next view. The *voters*, usually three or five members, decide it. The API
-//! calls their fixed addresses [`seeds`].
+//! members agree on the next view. The *voters*, usually three or five members, decide it. Their
+//! fixed addresses are the [`seeds`].
 //!
 //! # Crates and transports
 //!

@@ -3,7 +3,7 @@
 //! A member is one incarnation of a process, so a restart gets a new id. Each view holds every
 //! member's record. Only the member itself may request a change to it.
 //!
-//! The *seeds* are the voting members. Each entry of the seed list is a *seat*, worth one vote.
+//! The *seeds* are the addresses of the voters. Each entry of the seed list is a *seat*, worth one vote.
 
 mod delta;
 mod roles;

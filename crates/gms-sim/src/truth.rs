@@ -111,8 +111,8 @@ pub struct Truth {
     pub(crate) proposed_lists: Vec<SeedList>,
     /// Indexed by the receiving process, and then by the sender.
     heard: Vec<BTreeMap<usize, Heard>>,
-    /// The list of seeds (voting members) with which the operator starts processes. Among replicas,
-    /// it is the newest view's list.
+    /// The seed list with which the operator starts processes. Among replicas, it is the newest
+    /// view's list.
     pub(crate) seeds: SeedList,
     /// Set once processes start as replicas.
     pub(crate) replicas: Option<Replicas>,

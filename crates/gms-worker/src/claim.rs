@@ -11,9 +11,9 @@
 //! Renewals may pass over an old connection while no new one opens. The job could then keep its turn for
 //! ever without working, so it drops a claim whose other calls keep failing.
 //!
-//! The claim also carries health reports and job updates ("entries"). It stays open between turns,
-//! so that the cluster also sees a host that is unfit to run the job. Throughout, `t` is the member
-//! timeout, and a *watch* is a long poll for the claim's status.
+//! The claim also carries health reports and *entries*. It stays open between turns, so that the
+//! cluster also sees a host that is unfit to run the job. Throughout, `t` is the member timeout,
+//! and a *watch* is a long poll for the claim's status.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub(super) struct OpenClaim {
     /// The report that the member is known to have.
     reported: Option<Report>,
     report_at: Timestamp,
-    /// Whether a job update, report or release is in flight. They go one at a time, to keep their
+    /// Whether an entry, report or release is in flight. They go one at a time, to keep their
     /// order.
     is_busy: bool,
     /// Since when those calls have failed without a break.
@@ -318,7 +318,7 @@ impl OpenClaim {
         }
     }
 
-    /// Notes whether a job update or a report has reached the member.
+    /// Notes whether an entry or a report has reached the member.
     //= docs/protocol.md#cl-11
     fn count_failure(&mut self, now: Timestamp, sent: Timestamp, error: Option<&Obstacle>) {
         let (t, earlier) = (self.member_timeout(), self.failures.take());
@@ -352,7 +352,7 @@ impl OpenClaim {
     }
 
     fn next_call(&self, cx: &mut Context, report: Option<Report>, outbox: &UpdateOutbox) -> Option<Call> {
-        // A member without a majority can't forward a job update yet.
+        // A member without a majority can't forward an entry yet.
         let is_cut_off = |it: &Obstacle| matches!(it.reason, Reason::Starting | Reason::Unavailable);
         let takes_entries = self.lease.is_some()
             || outbox.is_urgent

@@ -1,4 +1,4 @@
-//! Delivers a scheduled job's failure notifications ("notices") by running the user's hook.
+//! Delivers a scheduled job's *notices* of failures by running the user's hook.
 //!
 //! The cluster stores each numbered notification until an owner of the job confirms it, so it
 //! survives a takeover. The owner delivers them one at a time, concurrently with the job's runs,

@@ -1,8 +1,8 @@
 //! Runs a scheduled job during one turn (term of ownership).
 //!
 //! The [`Planner`] decides which *slot* (scheduled run) may start, from the job's agreed state, its
-//! [`Progress`]. This module starts the program, reports its result as a job update ("entry"), and
-//! passes failure notifications ("notices") to the user's hook.
+//! [`Progress`]. This module starts the program, reports its result as an *entry*, and
+//! passes *notices* of failures to the user's hook.
 //!
 //! The hard case is a program that ends during a shutdown. A finished run must not repeat, but an
 //! interrupted one must. A signal may reach the program before the worker, so the worker waits

@@ -1,4 +1,4 @@
-//! The engine's methods by which operators remove members and change the seeds (the voting members).
+//! The engine's methods by which operators remove members and change the seeds.
 //!
 //! Each validates a request and returns at once.
 

@@ -33,7 +33,7 @@ pub enum ClaimCall {
     Renew(Vec<(String, Token)>),
     /// Replaces the client's health report.
     Report(Report),
-    /// Proposes a job update, such as the start or result of a scheduled run.
+    /// Proposes an entry, such as the start or result of a scheduled run.
     Propose(Entry),
     /// Publishes a text with the client's turns, in place of its address.
     Publish(String),

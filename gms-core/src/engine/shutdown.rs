@@ -1,7 +1,7 @@
 //! Decides when a member that shuts down may leave the cluster.
 //!
 //! A member *drains* to ask its jobs to stop, and waits for a view in which it owns no role. Its jobs
-//! may run only while it has a *lease*, which a majority of the seeds (the voting members) renews.
+//! may run only while it has a *lease*, which a majority of the voters renews.
 //!
 //! The hard case is a whole cluster that stops at once. Idle seeds would leave first, and so cancel
 //! the jobs that others are finishing. So each member first waits for the view that shows its own

@@ -1,8 +1,8 @@
 //! Derives the operator's [`Warning`]s from the protocol's state, without changing that state.
 //!
-//! Most concern disks. With durable schedules, a job runs only after a majority of the seeds (the
-//! voting members) has synced its state. So one lagging seed costs redundancy, and a lagging
-//! majority blocks runs. In a [`View`], a *seat* is a seed's vote.
+//! Most concern disks. With durable schedules, a job runs only after a majority of the voters has
+//! synced its state. So one lagging seed costs redundancy, and a lagging majority blocks runs. In a
+//! [`View`], a *seat* is a seed's vote.
 
 use crate::config::Timing;
 use crate::event::{State, Warning};

@@ -1,6 +1,6 @@
 //! What a member knows about itself and its cluster, for `gms status` and metrics.
 //!
-//! The *seeds* are the voting members.
+//! The *seeds* are the addresses of the voters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub enum State {
     Resting,
     /// The member is in a cluster, and has a lease to act for it. A members-only cluster has no leases.
     Member,
-    /// The member is in a cluster, but lacks two-way contact with a majority of the seeds.
+    /// The member is in a cluster, but lacks two-way contact with a majority of the voters.
     Isolated,
     /// The member was removed from the view.
     Excluded,

@@ -1,7 +1,7 @@
 //! Problems that a member can detect but only an operator can fix, each with its message and
 //! advice.
 //!
-//! The *seeds* are the voting members. A *role* is a job or lock with one owner at a time.
+//! The *seeds* are the addresses of the voters. A *role* is a job or lock with one owner at a time.
 //! A *schedule* records when a cron job is due and which runs are done. If schedules are *durable*,
 //! a run starts only after a majority of the voters has synced that record to disk.
 

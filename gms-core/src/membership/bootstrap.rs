@@ -1,7 +1,7 @@
 //! Bootstraps a new cluster when none of the seeds belongs to a working one.
 //!
 //! Each seed has a seat, worth one vote. A seed that is in no cluster is called free. Once a
-//! majority of the seeds is free and responding, they send each other join requests. The first in
+//! majority of the voters is free and responding, they send each other join requests. The first in
 //! the seed list, the founder, builds view 1 from those requests. There is no election. The others
 //! step in after a random delay of 0.5 to 2 member timeouts.
 //!
@@ -48,7 +48,7 @@ struct Companion {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bootstrap {
     companions: Vec<Companion>,
-    /// Since when a majority of the seeds has been free, and our random delay before stepping in.
+    /// Since when a majority of the voters has been free, and our random delay before stepping in.
     possible: Option<(Timestamp, Duration)>,
     /// Since when this process has been the first free seed in the list.
     first_since: Option<Timestamp>,

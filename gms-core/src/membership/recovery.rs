@@ -1,4 +1,4 @@
-//! Validates an operator's request to continue after a majority of the seeds is permanently lost.
+//! Validates an operator's request to continue after a majority of the voters is permanently lost.
 //!
 //! The seeds are the voters, so the survivors can't vote to shrink the list. Recovery replaces it
 //! without a vote, which splits the cluster if the lost seeds still run. It is therefore rejected

@@ -35,7 +35,7 @@ pub use crate::wire::decode::DecodeError;
 /// Maximum size of a check request or response, in bytes.
 pub const CHECK_BYTES_MAX: usize = 64;
 /// Maximum size of a `Coordinator` response, which tells a joiner where the cluster is. The largest
-/// one lists nine seeds (voting members) with long names, IPv6 addresses and full-width integers.
+/// one lists nine voters with long names, IPv6 addresses and full-width integers.
 pub const COORDINATOR_BYTES_MAX: usize = 1128;
 
 /// The kind byte of [`DatagramBody::Heartbeat`], which is read and written by hand.

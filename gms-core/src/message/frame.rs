@@ -7,7 +7,7 @@
 //! from a majority of the voters. Such a vote says that the voter has not heard the suspect for the
 //! removal timeout, and stops renewing its lease.
 //!
-//! The *seeds* are the configured voters, and the *coordinator* is their leader.
+//! The *seeds* are the addresses of the voters, and the *coordinator* leads the voters.
 
 use std::time::Duration;
 

@@ -85,7 +85,7 @@ impl DatagramBody {
 }
 
 impl FrameBody {
-    /// Builds a request that `member` take a seat: an entry in the list of voters (seeds).
+    /// Builds a request that `member` take a seat: an entry in the seed list.
     ///
     /// It is encoded as an update of the recipient's record. That has no other meaning, because a
     /// sender may update only its own record.

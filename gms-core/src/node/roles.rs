@@ -73,7 +73,7 @@ impl Node {
     }
 
     /// The time by which schedules are due, in milliseconds since 1970: the latest that the wall
-    /// clocks of a majority of the seeds have reached. If this host's clock is at most a member
+    /// clocks of a majority of the voters have reached. If this host's clock is at most a member
     /// timeout behind that, it is that clock's time.
     ///
     /// Only members that ask for a scheduled role, and the seeds of their cluster, keep track of

@@ -23,7 +23,7 @@ use crate::seeds::SeedName;
 use crate::view::roles::requests::RequestTable;
 use crate::view::{Having, View};
 
-/// A condition that a majority of the seeds must meet for jobs to run.
+/// A condition that a majority of the voters must meet for jobs to run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]

@@ -1,9 +1,9 @@
 //! Computes the state of each job in the next view.
 //!
 //! A new owner must know which runs have finished, so the view keeps a [`JobRecord`] for each job.
-//! Members can't write it. They put job updates ("entries") and operators' commands ("orders") into
-//! their own records in the view. The proposer applies them in the view change that also assigns
-//! the roles, so a takeover needs no further view.
+//! Members can't write it. They put *entries* and operators' *orders* into their own records in the
+//! view. The proposer applies them in the view change that also assigns the roles, so a takeover
+//! needs no further view.
 //!
 //! The hard case is a result that arrives with or after the end of its owner's turn (term of
 //! ownership). It is applied first, or the next owner would repeat a finished run.
@@ -251,7 +251,7 @@ impl<'a> NextJobs<'a> {
         old.with_late_result(entries, self.token(), clock_ms(self.facts))
     }
 
-    /// Applies the owner's job update. Returns `None` if there is none, or if it does not apply
+    /// Applies the owner's entry. Returns `None` if there is none, or if it does not apply
     /// now.
     //= docs/protocol.md#sc-1
     //= docs/protocol.md#sc-6

@@ -4,7 +4,7 @@
 //! is one of a group of numbered jobs. A job's *candidates* are the programs that offer to run it.
 //!
 //! The summary combines three parts of the view: the job's owner, its [`JobRecord`], and
-//! the role requests in the members' entries ("records").
+//! the role requests in the members' records.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
 //! Decides which run and attempt the owner of a scheduled job starts next.
 //!
 //! One member at a time owns a job, for a *turn* that is identified by a fencing token. A finished
-//! run must never repeat, even after a takeover. So the owner first proposes a job update (an
-//! [`Entry`]), and starts work only when the job's replicated state (its [`Progress`]) grants the
-//! run to its turn. It reports the result in the same way.
+//! run must never repeat, even after a takeover. So the owner first proposes an [`Entry`], and
+//! starts work only when the job's replicated state (its [`Progress`]) grants the run to its turn.
+//! It reports the result in the same way.
 //!
 //! A *slot* is the scheduled time of one run. If several slots are due, only the newest runs and
 //! the others count as missed. A run is *open* until it has an outcome, and the planner retries one

@@ -8,9 +8,9 @@
 //! it up*, even across a rejoin, and no new turn in that role starts meanwhile.
 //!
 //! This module also holds what the member must publish in its record (its entry in the view): role
-//! requests, job updates ("entries") and operators' commands ("orders"). They come from
-//! its own application, or from clients, which are other programs that take roles through it.
-//! Either is a *candidate* for the role. A client's registration is called a *claim*.
+//! requests, *entries* and operators' *orders*. They come from its own application, or from
+//! clients, which are other programs that take roles through it. Either is a *candidate* for the
+//! role. A client's registration is called a *claim*.
 
 mod follow;
 mod record;
@@ -320,7 +320,7 @@ impl Turns {
         }
     }
 
-    /// Queues a job update for a turn that is not given up, unless a newer update is queued.
+    /// Queues an entry for a turn that is not given up, unless a newer update is queued.
     pub(crate) fn propose(&mut self, role: &str, entry: Entry) {
         if self.held(role).is_some_and(|(turn, _)| turn == entry.turn) {
             let known = &mut self.update(role).entry;

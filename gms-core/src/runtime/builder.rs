@@ -280,8 +280,8 @@ impl Builder {
     /// Sets whether schedules survive a restart of every member and a power cut. This needs a
     /// [state directory](Self::state_dir), and is the default with one.
     ///
-    /// It takes effect once a majority of the seeds enables it. Each scheduled run then waits until
-    /// a majority has synced it.
+    /// It takes effect once a majority of the voters enables it. Each scheduled run then waits
+    /// until a majority has synced it.
     pub const fn durable_schedules(mut self, durable: bool) -> Self {
         self.durable_schedules = Some(durable);
         self

@@ -138,7 +138,7 @@ pub(super) struct Driver {
     incoming: Vec<Incoming>,
     completions: Vec<Completion>,
     queued_requests: Vec<Request>,
-    /// Whether the node's addresses for the seeds (the voting members) may be out of date.
+    /// Whether the node's addresses for the seeds may be out of date.
     seeds_changed: bool,
     /// Whether one of the application's turns may have ended since the kill timer was last updated.
     /// That timer kills the process if the application holds on to a turn that has ended.

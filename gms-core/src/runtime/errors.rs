@@ -1,6 +1,6 @@
 //! The errors that the builder and the handles return.
 //!
-//! A *seed* is a voting member. A *role* is a job or lock with one owner at a time, and *shards*
+//! A *seed* is a voter's address. A *role* is a job or lock with one owner at a time, and *shards*
 //! are a group of numbered roles.
 
 use std::io;

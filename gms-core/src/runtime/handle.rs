@@ -1,9 +1,9 @@
 //! [`Gms`], the application's handle. It reads the state that the event loop publishes, and sends
 //! it requests.
 //!
-//! The *seeds* are the voting members. A *role* is a job with one owner at a time, and a *turn* is
-//! one term of ownership. *Shards* are a group of numbered roles. A member may act only while it
-//! has a *lease*, which contact with a majority of the seeds renews.
+//! The *seeds* are the addresses of the voters. A *role* is a job with one owner at a time, and a
+//! *turn* is one term of ownership. *Shards* are a group of numbered roles. A member may act only
+//! while it has a *lease*, which contact with a majority of the voters renews.
 
 use std::sync::{Arc, Once};
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! The application's handle for the member's lease.
 //!
-//! Contact with a majority of the seeds (the voting members) renews the lease. The handle compares
-//! its expiry with the clock on each call, so it becomes invalid on time even if the event loop is
-//! stuck.
+//! Contact with a majority of the voters renews the lease. The handle compares its expiry with the
+//! clock on each call, so it becomes invalid on time even if the event loop is stuck.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -134,7 +134,7 @@ impl Metrics {
 struct List(Vec<Metric>);
 
 impl List {
-    /// Adds the gauges for the lease, the view and the seeds (the voting members).
+    /// Adds the gauges for the lease, the view and the voters.
     fn quorum_state(&mut self, status: &Status) {
         let view = status.view.as_deref();
         let quorum = &status.quorum;

@@ -1,4 +1,4 @@
-//! Raises the thread priority of a seed (a voting member) that serves many members.
+//! Raises the thread priority of a voter that serves many members.
 //!
 //! Every member's lease depends on acks from the seeds. At normal priority, a seed on a busy host
 //! can stall for seconds, and then all members lose their leases.

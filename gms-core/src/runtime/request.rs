@@ -69,7 +69,7 @@ pub(super) enum Request {
         confirmed: Vec<SeedName>,
         reply: Reply<Result<(), SeedsError>>,
     },
-    /// Takes one step towards a new list of seeds (voting members).
+    /// Takes one step towards a new seed list.
     StepSeeds {
         target: Target,
         reply: Reply<Result<SeedProgress, SeedsError>>,

@@ -1,4 +1,4 @@
-//! Changes the seeds (the voting members) of a running cluster, one safe step at a time.
+//! Changes the seeds of a running cluster, one safe step at a time.
 //!
 //! This part resolves the new seeds' names off the event loop. The engine chooses the step.
 //! Replicas change their voters by themselves, and need an operator only to start a cluster.

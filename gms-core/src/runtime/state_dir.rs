@@ -1,7 +1,6 @@
 //! The state directory, which holds what a member must remember across a restart.
 //!
-//! - The list of seeds (voting members), so that an outdated configuration can't bring back an old
-//!   quorum.
+//! - The seed list, so that an outdated configuration can't bring back an old quorum.
 //! - A [`Snapshot`] of timing, fencing token and job schedules, for the next cluster to
 //!   inherit.
 //! - The last addresses of the seeds' names, for a restart while DNS is silent.

@@ -1,8 +1,8 @@
 //! Collects the operator's [`Warning`]s that the protocol engine doesn't track. They change no
 //! behaviour.
 //!
-//! They cover joiners with a wrong list of seeds (voting members), ambiguous seed names, stuck role
-//! handovers, look-alike role names and expiring certificates.
+//! They cover joiners with a wrong seed list, ambiguous seed names, stuck role handovers,
+//! look-alike role names and expiring certificates.
 //!
 //! A *role* is a job or lock with one owner at a time. In a *handover*, the cluster has asked the
 //! owner to end its *turn* (its term of ownership).

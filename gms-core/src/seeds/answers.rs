@@ -135,7 +135,7 @@ fn same_member(first: &SeedName, second: &SeedName) -> String {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoveryRefusal {
-    /// There is a cluster in contact with a majority of the seeds.
+    /// There is a cluster in contact with a majority of the voters.
     #[error("a majority of the voters works: to change the list, use `gms seeds add` and `gms seeds remove`")]
     NotNeeded,
     /// The list has no such seeds.

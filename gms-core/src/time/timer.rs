@@ -2,7 +2,7 @@
 //!
 //! Every deadline has a reason, so that a log can say why the node woke up.
 //!
-//! The *seeds* vote on each view, and the *coordinator* leads them.
+//! The voters decide each view, and the *coordinator* leads them.
 
 use crate::time::Timestamp;
 

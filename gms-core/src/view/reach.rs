@@ -1,7 +1,7 @@
 //! Computes from a view which members exchange heartbeats.
 //!
 //! All-to-all heartbeats cost n² packets. But only two groups need a member's heartbeats: the
-//! voters (seeds), whose acks keep its lease alive, and its predecessors in the ring, which watch
+//! voters, whose acks keep its lease alive, and its predecessors in the ring, which watch
 //! it. So by default:
 //!
 //! - With up to 32 members, all members get all heartbeats.

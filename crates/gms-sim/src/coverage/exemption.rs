@@ -1,8 +1,8 @@
 //! The reasons for which an invariant may skip a check.
 //!
-//! Many promises hold only under conditions, such as a running majority of the *seeds*, the voting
-//! members. When a condition fails, the invariant counts the case under one of these reasons.
-//! A report's JSON has their names in snake case. T is the member timeout.
+//! Many promises hold only under conditions, such as a running majority of the voters. When a
+//! condition fails, the invariant counts the case under one of these reasons. A report's JSON has
+//! their names in snake case. T is the member timeout.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ pub enum Exemption {
     /// A member's watchdog reported its application as hung.
     #[strum(to_string = "a member was sick")]
     Sick,
-    /// No majority of the seeds was running.
+    /// No majority of the voters was running.
     ///
     /// For a lost member, only voters that still run at the deadline count.
     #[strum(to_string = "no majority of the seeds was running")]
@@ -102,7 +102,7 @@ pub enum Exemption {
     /// A process had settings that the cluster refuses.
     #[strum(to_string = "a process had settings that the cluster refuses")]
     WrongSettings,
-    /// No majority of the seeds was running with a right wall clock.
+    /// No majority of the voters was running with a right wall clock.
     ///
     /// Right means within T/2 of the true time. A schedule must still not start a time early.
     #[strum(to_string = "no majority of the seeds was running with a right wall clock")]

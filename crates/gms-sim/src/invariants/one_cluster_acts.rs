@@ -1,9 +1,9 @@
 //! Invariant: members of two clusters never hold leases at the same time, so there is no split
 //! brain.
 //!
-//! A *lease* is a member's time-limited right to act for the cluster. When most *seeds* (voting
-//! members) restart, they bootstrap a new cluster, while members of the old one may still run. The
-//! new cluster must wait until their leases have expired (st-7 in `docs/protocol.md`).
+//! A *lease* is a member's time-limited right to act for the cluster. When most voters restart,
+//! they bootstrap a new cluster, while members of the old one may still run. The new cluster must
+//! wait until their leases have expired (st-7 in `docs/protocol.md`).
 //!
 //! An overlap is excused only by a stopped clock, a forgotten member timeout, or processes that
 //! were started with seed lists that differ in more than one entry. If hosts have their own `--join`,

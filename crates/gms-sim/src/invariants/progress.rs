@@ -2,9 +2,9 @@
 //!
 //! Recovery means that all live members are *together*. They have the same *view* (member list), it
 //! lists no dead member, and each has a lease to act for the cluster (st-5 to st-8). That needs a
-//! running majority of the *seeds* (voting members), and a good network. A removed member may back
-//! off before it rejoins (vw-24), and its 5 T start after that. The observer watches only written
-//! scenarios, because a day creates these conditions itself.
+//! running majority of the voters, and a good network. A removed member may back off before it
+//! rejoins (vw-24), and its 5 T start after that. The observer watches only written scenarios,
+//! because a day creates these conditions itself.
 //!
 //! Other invariants use the helpers here to decide whether their deadlines apply. Rule numbers
 //! refer to `docs/protocol.md`.

@@ -149,7 +149,7 @@ pub(crate) struct SlotsAreCounted {
     cluster: Option<ClusterId>,
     /// The latest time that any member's wall clock has shown.
     wall_ms: u64,
-    /// The latest time that the wall clocks of a majority of the seeds have reached together.
+    /// The latest time that the wall clocks of a majority of the voters have reached together.
     majority_ms: u64,
     /// The slot and attempt that a client started last.
     started: Option<(u64, u32)>,

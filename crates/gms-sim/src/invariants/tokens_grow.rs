@@ -1,9 +1,9 @@
 //! Invariant: fencing tokens keep growing from one cluster to the next (st-10 in
 //! `docs/protocol.md`).
 //!
-//! When most *seeds* (voting members) restart, they bootstrap a new cluster, possibly without any
-//! stored state. An external store still remembers the old tokens. So a member with a valid lease
-//! must have a larger token than any that was used in another cluster with the same seeds.
+//! When most voters restart, they bootstrap a new cluster, possibly without any stored state. An
+//! external store still remembers the old tokens. So a member with a valid lease must have a larger
+//! token than any that was used in another cluster with the same seeds.
 
 use std::collections::BTreeMap;
 

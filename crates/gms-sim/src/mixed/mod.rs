@@ -2,7 +2,7 @@
 //!
 //! A generator draws only the chaos, and `run` plays the other two phases. Consecutive random seeds
 //! rotate through [`Profile`]s. The settings are drawn independently of the faults: the member
-//! timeout T, the number of *seeds* (voting members), the heartbeat recipients and the transport.
+//! timeout T, the number of voters, the heartbeat recipients and the transport.
 //!
 //! [`KINDS`] lists all generators. `scenario` is the general one, and these have a narrower subject:
 //!

@@ -1,8 +1,8 @@
 //! Generates random scenarios in which a scheduled job must survive the loss of its cluster.
 //!
-//! When most *seeds* (voting members) restart, they bootstrap a new cluster. It restores the job's
-//! progress from the snapshots that members keep in memory or in a state directory. With
-//! *durable schedules*, a run starts only after a majority has synced it to disk.
+//! When most voters restart, they bootstrap a new cluster. It restores the job's progress from the
+//! snapshots that members keep in memory or in a state directory. With *durable schedules*, a run
+//! starts only after a majority has synced it to disk.
 //!
 //! These scenarios force one bootstrap after another, with power cuts, restarts, and lost or full
 //! disks.

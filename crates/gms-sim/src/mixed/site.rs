@@ -1,8 +1,8 @@
 //! Adds the quirks of a real deployment, or *site*, to a generated scenario.
 //!
 //! The quirks are background packet loss, firewalls that block TCP, port proxies, and operators who
-//! change the list of *seeds* (voting members). They are drawn independently of the scenario's
-//! other faults, so that each quirk meets every kind of fault.
+//! change the seed list. They are drawn independently of the scenario's other faults, so that each
+//! quirk meets every kind of fault.
 //!
 //! The other generators also use `Site`, to place faults at random hosts and times.
 

@@ -4,7 +4,7 @@
 //! When many members start together, their handshakes can delay heartbeats until healthy members
 //! are removed. Here a handshake takes CPU time and two round trips. All hosts share one machine,
 //! which works on the handshakes in order, and other packets wait behind them. Packets between two
-//! *seeds* (voting members) skip that queue, because seeds run at a higher priority.
+//! voters skip that queue, because seeds run at a higher priority.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -129,7 +129,7 @@ impl Scenario {
         self.faults.iter().any(|step| step.at <= at && is_proxy(step))
     }
 
-    /// The number of seeds (voting members), limited to the number of members.
+    /// The number of voters, limited to the number of members.
     pub fn seed_count(&self) -> usize {
         self.seeds.min(self.members)
     }

@@ -78,7 +78,7 @@ impl World {
                 self.start_watch(from, watch, address, handshake)
             }
             Output::StopWatch { watch } => self.watches.stop(from, watch),
-            // Disk writes: the list of voters (seeds), and a snapshot of the cluster.
+            // Disk writes: the seed list, and a snapshot of the cluster.
             Output::StoreSeeds(list) => self.store_seeds(from, list),
             Output::StoreSnapshot(snapshot) => self.store_snapshot(from, *snapshot),
             // News of a request for a lock (a claim). The range of its id says who asked: the

@@ -355,7 +355,7 @@ impl Clients {
         claim.state(now, node)
     }
 
-    /// Forwards a job update, such as a run's start or result, to the cluster. It renews nothing.
+    /// Forwards an entry, such as a run's start or result, to the cluster. It renews nothing.
     ///
     /// # Errors
     ///

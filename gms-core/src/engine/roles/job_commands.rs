@@ -1,4 +1,4 @@
-//! Tracks operators' commands for scheduled jobs ("orders", such as run or pause) until they
+//! Tracks operators' *orders* for scheduled jobs, such as run or pause, until they
 //! finish.
 //!
 //! A command succeeds once a view includes it. With durable schedules, a majority of the voters

@@ -130,7 +130,7 @@ impl Setting {
     }
 }
 
-/// The way to a state from which the processes at a majority of the seeds, or at all of them, can
+/// The way to a state from which the processes at a majority of the voters, or at all of them, can
 /// never act again without a restart.
 fn stuck(name: &str, setting: &Setting, is_for_all: bool) -> Option<Vec<Step>> {
     let needed = if is_for_all { setting.seeds.len() } else { setting.seeds.len() / 2 + 1 };

@@ -1,9 +1,8 @@
 //! The replicated state of a job, and the updates that change it.
 //!
-//! The view keeps a [`JobRecord`] for each job, so that a new owner can continue where
-//! the last one stopped. For a scheduled job it includes a [`Progress`]. The owner changes that
-//! with an [`Entry`] (job update), and an operator with an [`Order`] (command). A failure queues a
-//! [`Notice`] (notification).
+//! The view keeps a [`JobRecord`] for each job, so that a new owner can continue where the last one
+//! stopped. For a scheduled job it includes a [`Progress`]. The owner changes that with an
+//! [`Entry`], and an operator with an [`Order`]. A failure queues a [`Notice`].
 //!
 //! A *turn* is one term of ownership, identified by its fencing token. A *slot* is the scheduled
 //! time of one run. All times are milliseconds since 1970, in UTC.
@@ -474,8 +473,8 @@ impl Outcome {
     }
 }
 
-/// A job update: the owner's request to change a scheduled job's [`Progress`], such as to start or
-/// end a run. A [`Planner`](crate::roles::Planner) creates entries.
+/// The owner's request to change a scheduled job's [`Progress`], such as to start or end a run. A
+/// [`Planner`](crate::roles::Planner) creates entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {

@@ -38,7 +38,7 @@ pub enum OptionError {
     /// A lock or a group of shards has an option that only roles have.
     #[error("locks and shards have no priority, preemption, schedule, label or report: use a role")]
     OnlyForRoles,
-    /// A client without a schedule sent a job update.
+    /// A client without a schedule sent an entry.
     #[error("the claim has no schedule: open one with a schedule to send entries")]
     NoSchedule,
     /// [`RoleOptions::kill_if_late`] can't work here, for this reason.

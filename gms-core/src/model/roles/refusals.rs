@@ -1,7 +1,7 @@
 //! The errors of claims, schedules and role moves.
 //!
 //! A *claim* is a client program's registration with a member for a role, a lock or shards. A
-//! *turn* is one term of ownership, and the *seeds* are the cluster's voting members.
+//! *turn* is one term of ownership, and the *seeds* are the addresses of the voters.
 
 use super::options::OptionError;
 

@@ -1,4 +1,4 @@
-//! Applies operators' commands ("orders") to the state of a job in the next view.
+//! Applies operators' *orders* to the state of a job in the next view.
 //!
 //! An order stays in its member's record for some views, but must count once. It may also arrive after
 //! one that the operator gave later, which it must not undo: `model/roles/job/orders.rs` has that rule.

@@ -1,10 +1,10 @@
 //! Chooses the address at which others reach this member.
 //!
-//! A transport that is bound to a wildcard has no address to advertise. A seed (a voting member)
-//! takes the address under which it is listed, if its host has it. Any other member asks the kernel
-//! which source address it would use to reach the seeds. It falls back to the default route, and
-//! then to loopback. If the kernel names a temporary IPv6 address, the member takes a lasting one.
-//! A cluster's only seed has no peer to find a route to, so it prefers any interface to loopback.
+//! A transport that is bound to a wildcard has no address to advertise. A voter takes the address
+//! under which it is listed, if its host has it. Any other member asks the kernel which source
+//! address it would use to reach the seeds. It falls back to the default route, and then to
+//! loopback. If the kernel names a temporary IPv6 address, the member takes a lasting one. A
+//! cluster's only seed has no peer to find a route to, so it prefers any interface to loopback.
 //!
 //! The choice may be repeated, because a host can start before its network does. A change forces a
 //! rejoin, so the current address stays as long as it leads to any seed.

@@ -1,4 +1,4 @@
-//! Resolves the host names of the seeds (the voting members), and keeps their addresses current.
+//! Resolves the host names of the seeds, and keeps their addresses current.
 //!
 //! The system's resolver blocks, so each name has its own thread, which repeats the lookup at
 //! growing intervals. If a lookup fails, the last result stays in use.

@@ -1,4 +1,4 @@
-//! Follows changes of this host's address, and of the addresses of the seeds (the voting members).
+//! Follows changes of this host's address, and of the addresses of the seeds.
 //!
 //! A host may start before its network, or get another address later. About once a second, a member
 //! that is out of contact rechecks its routes and resolves the seeds' names. An incarnation (one

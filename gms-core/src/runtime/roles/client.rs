@@ -188,7 +188,7 @@ impl ClientClaim {
         self.call(0, ClaimCall::Publish(text)).await
     }
 
-    /// Proposes a job update, such as the result of a scheduled run. A later state shows the new
+    /// Proposes an entry, such as the result of a scheduled run. A later state shows the new
     /// progress.
     ///
     /// # Errors

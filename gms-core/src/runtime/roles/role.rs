@@ -5,8 +5,8 @@
 //! supervise the job, and always cancel it before they release its turn.
 //!
 //! The cluster picks each role's owner from its candidates, and records it in the *view*, the state
-//! on which the *seeds* (the voting members) agree. Each turn has a fencing *token*. Internally, a
-//! candidacy is a *claim* at the event loop, which delivers each turn as a *grant*.
+//! on which the voters agree. Each turn has a fencing *token*. Internally, a candidacy is a *claim*
+//! at the event loop, which delivers each turn as a *grant*.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -192,7 +192,7 @@ impl Gms {
     }
 
     /// Runs, stops, pauses, resumes or acknowledges a scheduled job. Returns its progress once the cluster
-    /// has committed the command. With durable schedules, a majority of the seeds has then synced
+    /// has committed the command. With durable schedules, a majority of the voters has then synced
     /// it.
     ///
     /// # Errors

@@ -106,10 +106,10 @@ impl Turn {
 
     /// Returns the time that decides when scheduled runs are due, in milliseconds since 1970.
     ///
-    /// It is the latest time that the wall clocks of a majority of the seeds (the voting members)
-    /// have reached. Give it to the [`Planner`](crate::roles::Planner), so that a wrong clock on
-    /// this host does no harm. If this host's clock is at most a member timeout behind, you get its
-    /// time instead, so that no run seems to start early.
+    /// It is the latest time that the wall clocks of a majority of the voters have reached. Give it
+    /// to the [`Planner`](crate::roles::Planner), so that a wrong clock on this host does no harm.
+    /// If this host's clock is at most a member timeout behind, you get its time instead, so that
+    /// no run seems to start early.
     ///
     /// Returns `None` if the member has no scheduled role, or the seeds have not answered yet. Use
     /// the host's clock then.
@@ -117,7 +117,7 @@ impl Turn {
         self.grant.lease.shared.cluster_time_ms()
     }
 
-    /// Proposes a job update, such as the start or result of a run. A result counts even if you
+    /// Proposes an entry, such as the start or result of a run. A result counts even if you
     /// drop the turn right after.
     pub fn propose(&self, entry: Entry) {
         self.claim.send(ClaimCall::Propose(entry));

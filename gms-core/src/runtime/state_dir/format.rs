@@ -1,4 +1,4 @@
-//! Writes and parses the text file that stores the list of seeds (voting members).
+//! Writes and parses the text file that stores the seed list.
 //!
 //! Each line is a key and a value. `stamp` is the list's version, and `recovered` says whether an
 //! operator forced the list after losing a majority. A wrong list could bootstrap a second cluster,

@@ -29,8 +29,8 @@ pub enum MemberChange {
     Updated(Arc<Member>),
     /// This member is no longer in the list. [`MemberStream::departure`] says why.
     Removed(Arc<Member>),
-    /// The reader's member has lost contact with the majority of the seeds (the voting members), or
-    /// has to rejoin. The list may keep dead members and lack living ones, until [`Current`](Self::Current).
+    /// The reader's member has lost contact with the majority of the voters, or has to rejoin. The list may
+    /// keep dead members and lack living ones, until [`Current`](Self::Current).
     Stale,
     /// The reader's member is in contact again, so the list is no longer [`Stale`](Self::Stale).
     Current,

@@ -1,12 +1,11 @@
 //! The state transitions of a scheduled job's [`Progress`].
 //!
-//! The proposer of a view applies the owner's job updates ("entries") and operators' commands
-//! ("orders") here. A *slot* is the scheduled time of one run, and a *turn* is one term of
-//! ownership.
+//! The proposer of a view applies the owner's *entries* and operators' *orders* here. A *slot* is
+//! the scheduled time of one run, and a *turn* is one term of ownership.
 //!
 //! Updates can arrive late or twice, and a finished run must not repeat. So each update names the
 //! `version` that it applies to, like a compare-and-swap. A run that fails or is missed queues a
-//! notification ("notice").
+//! *notice*.
 //!
 //! The hard case is a change during a run, such as a pause. If the owner saw its run under a new
 //! `version`, it would start the run again. So such a change raises only a second counter,
