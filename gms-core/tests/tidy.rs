@@ -58,6 +58,36 @@ fn every_module_says_what_it_is_for() {
 }
 
 #[test]
+fn no_two_types_of_the_core_share_a_name() {
+    const EXCEPTIONS: [(&str, &str); 2] = [
+        ("/layout.rs", "each type is the frozen encoding of its namesake, and is written `layout::Name`"),
+        ("/platform.rs", "a type for Linux has a replacement for other systems, and a build has only one"),
+    ];
+    let mut homes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for file in product_files().filter(|file| file.name.starts_with("gms-core/src/")) {
+        for name in type_names(file.product()) {
+            homes.entry(name).or_default().push(file.name.clone());
+        }
+    }
+    homes.retain(|_, files| files.len() > 1);
+    for (ending, reason) in EXCEPTIONS {
+        let is_needed = homes.values().flatten().any(|file| file.ends_with(ending));
+        assert!(is_needed, "{ending} needs no exception any more ({reason})");
+        homes.values_mut().for_each(|files| files.retain(|file| !file.ends_with(ending)));
+    }
+    homes.retain(|_, files| files.len() > 1);
+    let shared = homes.iter().map(|(name, files)| format!("{name}: {}", files.join(", ")));
+    expect_none("give these types names that say which is which", shared);
+}
+
+#[test]
+fn no_item_has_an_alias() {
+    let files = rust_files().filter(|file| file.name != SELF);
+    let aliases = files.flat_map(|file| lines_with(&file.name, &file.text, &["doc(alias"]));
+    expect_none("name the item by the glossary's word instead", aliases);
+}
+
+#[test]
 fn the_pure_part_is_pure() {
     const BANNED: [&[&str]; 7] = [
         &["UdpSocket", "TcpStream", "TcpListener", "mio"],
@@ -630,6 +660,16 @@ fn code_only(text: &str) -> String {
     let mut lines = vec![String::new(); text.lines().count()];
     write(tokens(text), &mut lines);
     lines.join("\n")
+}
+
+/// The types and traits that a file defines, outside functions and `impl` blocks.
+fn type_names(text: &str) -> Vec<String> {
+    let words: Vec<String> = tokens(text)
+        .into_iter()
+        .map(|token| if let TokenTree::Ident(word) = token { word.to_string() } else { String::new() })
+        .collect();
+    let defines = |word: &str| ["struct", "enum", "trait", "type"].contains(&word);
+    words.array_windows().filter(|[keyword, _]| defines(keyword)).map(|[_, name]| name.clone()).collect()
 }
 
 /// The name, the first line and the number of lines of each function, also of those inside macros.
