@@ -2,6 +2,10 @@
 
 mod reference;
 
+use std::any::TypeId;
+
+use clap::builder::PossibleValue;
+
 use super::*;
 
 /// Most flags that `-h` shows, besides `-h` itself.
@@ -10,6 +14,12 @@ const SHORT_HELP_FLAGS_MAX: usize = 10;
 const HELP_COLUMNS_MAX: usize = 100;
 /// Widest line that nothing may wrap, such as a command to copy.
 const EXAMPLE_COLUMNS_MAX: usize = 80;
+
+/// The values that need an explanation. A switch's `yes`, `no` and their like need none.
+fn choices(arg: &clap::Arg) -> Vec<PossibleValue> {
+    let is_switch = arg.get_value_parser().type_id() == TypeId::of::<bool>();
+    if is_switch { Vec::new() } else { arg.get_possible_values() }
+}
 
 /// Each command with its full name, the program itself first.
 fn commands() -> Vec<(String, clap::Command)> {
@@ -69,7 +79,7 @@ fn every_command_flag_and_value_has_help() {
                 "{name}: {id} has no help"
             );
             if arg.get_action().takes_values() && id != "shell" {
-                for value in arg.get_possible_values() {
+                for value in choices(arg) {
                     assert!(value.get_help().is_some(), "{name}: {id} {} has no help", value.get_name());
                 }
             }

@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command};
 
+use super::choices;
 use crate::args::TASKS;
 
 const HEAD: &str = "\
@@ -137,7 +138,7 @@ fn row(arg: &Arg) -> String {
         if arg.is_required_set() && !arg.is_positional() {
             meaning += " Required.";
         }
-        for value in arg.get_possible_values() {
+        for value in choices(arg) {
             let help = value.get_help().map(|help| format!(": {help}")).unwrap_or_default();
             meaning += &format!("<br>`{}`{help}", value.get_name());
         }
