@@ -176,9 +176,11 @@ impl NamedService {
         entry
     }
 
-    /// Returns this service's entry.
+    /// Returns this service's entry, without the member's roles.
     pub fn entry(&self, member: &Member) -> Member {
-        Member { tags: self.entry_tags(&member.tags), drains: member.drains || self.drains, ..member.clone() }
+        // A list of members has an entry for each service, and a member may ask for thousands of roles.
+        let host = member.with_requests(Vec::new(), member.extensions.clone());
+        Member { tags: self.entry_tags(&member.tags), drains: member.drains || self.drains, ..host }
     }
 }
 
@@ -216,7 +218,8 @@ pub fn service_in(pool: &[Tag]) -> Option<&str> {
 //= docs/protocol.md#fd-45
 pub fn entry_in(member: &Arc<Member>, pool: &[Tag]) -> Option<Arc<Member>> {
     if let Some(service) = service_in(pool).and_then(|name| named_service(&member.tags, name)) {
-        return Some(service.entry(member)).filter(|entry| entry.has_tags(pool)).map(Arc::new);
+        let entry = service.entry(member);
+        return entry.has_tags(pool).then(|| Arc::new(Member { roles: member.roles.clone(), ..entry }));
     }
     if !member.has_tags(pool) {
         return None;
@@ -312,6 +315,15 @@ mod tests {
         for pool in ["service=we", "service=web,port=5432", "service=db,service=web"] {
             assert_eq!(entry_in(&host, &tags(pool)), None, "{pool}");
         }
+    }
+
+    #[test]
+    fn only_the_entry_in_a_pool_copies_the_roles() {
+        let web = NamedService::new("web");
+        let mut host = member(with_services(&[], std::slice::from_ref(&web)).unwrap());
+        Arc::make_mut(&mut host).roles.push(crate::member::RoleRequest::new("backup"));
+        assert!(web.entry(&host).roles.is_empty());
+        assert_eq!(entry_in(&host, &tags("service=web")).unwrap().roles, host.roles);
     }
 
     #[test]
