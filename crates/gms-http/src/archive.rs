@@ -232,11 +232,7 @@ impl Archive {
         let mut history = History::default();
         history.since.clone_from(&memory.since);
         history.views.extend(memory.views.iter().skip(skipped).map(|view| view.whole()));
-        // Finds the index in `history.views` of the view that held at a time. What came before all views goes with
-        // the first.
-        let place = |at: &String| {
-            memory.views.iter().rposition(|view| view.brief.at <= *at).unwrap_or(0).checked_sub(skipped)
-        };
+        let place = |at: &String| memory.view_at(at).checked_sub(skipped);
         for command in &memory.commands {
             if let Some(view) = place(&command.at).and_then(|place| history.views.get_mut(place)) {
                 view.commands.push(command.clone());
@@ -361,6 +357,15 @@ impl Memory {
             push(&mut self.story(name).changes, &view, CHANGES_MAX);
         }
         self.keep_view(view);
+    }
+
+    /// Returns the index of the view that held `at` that time. What came before all views goes with the first.
+    fn view_at(&self, at: &str) -> usize {
+        let has_begun = |view: &Arc<KeptView>| view.brief.at.as_str() <= at;
+        if self.was_set_back {
+            return self.views.iter().rposition(has_begun).unwrap_or(0);
+        }
+        self.views.partition_point(has_begun).saturating_sub(1)
     }
 
     /// Notes one more event, which happened `at` that time.

@@ -17,6 +17,8 @@ const RETRY_FIRST: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 /// How many past events `--last` searches for ones that are not routine.
 const PAST_EVENTS: usize = 1024;
+/// How many times more events each step of that search asks for.
+const SEARCH_GROWTH: usize = 8;
 
 pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
     let member = remote::reader(&args.at)?;
@@ -28,11 +30,9 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
         (is_for_script || keep_news(&mut event.kind)).then_some(event)
     };
     if let Some(last) = args.last {
-        // Most past events may be routine.
-        let asked = if args.json { last } else { last.max(PAST_EVENTS) };
-        let past = member.ask(async |client| client.history(0, asked).await)?.events;
-        let past: Vec<_> = past.into_iter().filter_map(shown).collect();
-        past[past.len().saturating_sub(last)..].iter().try_for_each(print)?;
+        let fetch =
+            |count: usize| member.ask(async |client| client.history(0, count).await).map(|it| it.events);
+        last_shown(last, fetch, shown)?.iter().try_for_each(print)?;
         return Ok(Code::Success);
     }
     let warnings = if args.with_quiet { Warnings::Followed } else { Warnings::Omitted };
@@ -47,6 +47,24 @@ pub(crate) fn command(args: &EventsArgs) -> Result<Code, Failure> {
         }
     })?;
     Ok(Code::Success)
+}
+
+/// Returns the `last` events that are `shown`. Most may be routine, so it asks for more until it has enough.
+fn last_shown<T>(
+    last: usize,
+    mut fetch: impl FnMut(usize) -> Result<Vec<T>, Error>,
+    shown: impl Fn(T) -> Option<T>,
+) -> Result<Vec<T>, Error> {
+    let mut count = last;
+    loop {
+        let past = fetch(count)?;
+        let is_exhausted = past.len() < count || count >= PAST_EVENTS;
+        let mut news = Vec::from_iter(past.into_iter().filter_map(&shown));
+        if is_exhausted || news.len() >= last {
+            return Ok(news.split_off(news.len().saturating_sub(last)));
+        }
+        count = PAST_EVENTS.min(count * SEARCH_GROWTH);
+    }
 }
 
 /// Whether a reader gets the early warnings that a peer has gone quiet.
@@ -126,5 +144,30 @@ async fn reconnect(client: &Client, last: Option<&str>, warnings: Warnings) -> E
         }
         wait = (wait * 2).min(RETRY_MAX);
         tokio::time::sleep(wait).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Searches the events `0..kept`, of which every `nth` is shown. Also returns how many each request wanted.
+    fn search(last: usize, kept: usize, nth: usize) -> (Vec<usize>, Vec<usize>) {
+        let mut counts = Vec::new();
+        let fetch = |count: usize| {
+            counts.push(count);
+            Ok(Vec::from_iter(kept.saturating_sub(count)..kept))
+        };
+        let found =
+            last_shown(last, fetch, |event: usize| event.is_multiple_of(nth).then_some(event)).unwrap();
+        (found, counts)
+    }
+
+    #[test]
+    fn older_events_are_fetched_only_if_news_is_lacking() {
+        assert_eq!(search(2, 2000, 1), (vec![1998, 1999], vec![2]));
+        assert_eq!(search(2, 2000, 5), (vec![1990, 1995], vec![2, 16]));
+        assert_eq!(search(2, 2000, 1500), (vec![1500], vec![2, 16, 128, 1024]));
+        assert_eq!(search(2, 10, 100), (vec![0], vec![2, 16]));
     }
 }

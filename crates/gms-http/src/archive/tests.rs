@@ -543,3 +543,21 @@ fn a_clock_that_was_set_back_hides_no_recent_view() {
     let views = archive.turnover(&at(30), &[]).views;
     assert_eq!(Vec::from_iter(views.iter().map(|it| it.view)), [2, 3, 4, 5, 6]);
 }
+
+fn command(second: u32, name: &str, member: &str) -> PastCommand {
+    sample(json!({ "at": at(second), "command": name, "member": member }))
+}
+
+#[test]
+fn a_command_goes_with_the_view_that_held() {
+    let counts = |seconds: [u32; 3], last: usize| {
+        let archive = archive(&seconds.map(|it| event(it, "view_installed", json!({ "view": it }))));
+        for second in [5, 15, 20, 25, 26, 35] {
+            archive.remember_command(command(second, "drain", "a"));
+        }
+        Vec::from_iter(archive.views(last).views.iter().map(|view| view.commands.len()))
+    };
+    assert_eq!(counts([10, 20, 30], 3), [2, 3, 1]);
+    assert_eq!(counts([10, 20, 30], 2), [3, 1]);
+    assert_eq!(counts([10, 30, 20], 3), [2, 0, 4], "the clock was set back");
+}
