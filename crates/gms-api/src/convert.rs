@@ -27,7 +27,7 @@ pub use damping::{damped, explain_damping};
 pub use events::{add_drains, brief_view, event, event_kind, lagged, retagged, seed_replies, stamp, started};
 pub use gms_core::member::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
-pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles};
+pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles, roles_where};
 pub use names::Names;
 pub use removals::Removals;
 pub use replies::{

@@ -47,6 +47,8 @@ const VIEW_JOBS_MAX: usize = 8;
 const OWN_MAX: usize = 256;
 /// Commands that it took.
 const COMMANDS_MAX: usize = 1024;
+/// Commands of one kind in a story. With one limit for all kinds, a script's changes of tags would hide a drain.
+const TOLD_COMMANDS_MAX: usize = 16;
 
 /// What is kept of an event: one line of the history file.
 #[derive(Serialize, Deserialize)]
@@ -207,9 +209,19 @@ impl Archive {
         }
     }
 
-    /// The last commands, oldest first.
-    pub(crate) fn commands(&self) -> Vec<PastCommand> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner).commands.iter().cloned().collect()
+    /// The last few commands of each kind that match `about`, newest first.
+    pub(crate) fn commands(&self, about: impl Fn(&PastCommand) -> bool) -> Vec<PastCommand> {
+        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = BTreeMap::<&str, usize>::new();
+        let mut told = Vec::new();
+        for command in memory.commands.iter().rev().filter(|it| about(it)) {
+            let count = counts.entry(command.command.as_str()).or_default();
+            *count += 1;
+            if *count <= TOLD_COMMANDS_MAX {
+                told.push(command.clone());
+            }
+        }
+        told
     }
 
     fn keep(&self, memory: &mut Memory, record: Record) {

@@ -22,7 +22,12 @@ use crate::{Candidate, Job, PastRun, Role, RoleState, Roles};
 
 /// All jobs and locks, as they stand at this Unix time.
 pub fn roles(status: &Status, now_ms: u64) -> Roles {
-    let mut all = owners(status, now_ms);
+    roles_where(status, now_ms, |_| true)
+}
+
+/// Like [`roles`], but only those whose name `is_wanted`.
+pub fn roles_where(status: &Status, now_ms: u64, is_wanted: impl Fn(&str) -> bool) -> Roles {
+    let mut all = rows(status, &Failover::of(status, &[]), now_ms, is_wanted);
     if let Some(view) = &status.view {
         all.roles.iter_mut().for_each(|role| add_candidates(view, role));
     }
@@ -36,10 +41,15 @@ pub fn owners(status: &Status, now_ms: u64) -> Roles {
 
 /// Like [`owners`], with `failover` to tell which standbys could take over.
 pub(super) fn owners_by(status: &Status, failover: &Failover<'_>, now_ms: u64) -> Roles {
+    rows(status, failover, now_ms, |_| true)
+}
+
+fn rows(status: &Status, failover: &Failover<'_>, now_ms: u64, is_wanted: impl Fn(&str) -> bool) -> Roles {
     let is_stale = status.is_stale();
     let roles = status.view.iter().flat_map(|view| {
         let mut names = view.job_names();
         names.extend(view.roles().iter().map(|role| role.name.clone()));
+        names.retain(|name| is_wanted(name));
         names.into_iter().map(move |name| row(status, view, failover, &name, now_ms))
     });
     Roles { roles: roles.collect(), stale: Some(is_stale), unknown: Unknown::default() }

@@ -561,3 +561,16 @@ fn a_command_goes_with_the_view_that_held() {
     assert_eq!(counts([10, 20, 30], 2), [3, 1]);
     assert_eq!(counts([10, 30, 20], 3), [2, 0, 4], "the clock was set back");
 }
+
+#[test]
+fn a_repeated_command_neither_floods_a_story_nor_hides_another() {
+    let archive = Archive::default();
+    archive.remember_command(command(0, "drain", "a"));
+    for second in 1..=40 {
+        archive.remember_command(command(second, "tags", "a"));
+        archive.remember_command(command(second, "tags", "b"));
+    }
+    let told = archive.commands(|it| it.member.as_deref() == Some("a"));
+    let times = Vec::from_iter(told.into_iter().map(|it| it.at));
+    assert_eq!(times, Vec::from_iter((25..=40).rev().chain([0]).map(at)));
+}

@@ -88,7 +88,7 @@ fn arguments(body: &[u8]) -> String {
 
 /// Inserts the commands that match `about` into a timeline of `gms why`.
 pub(super) fn tell(archive: &Archive, story: &mut Vec<StoryLine>, about: impl Fn(&PastCommand) -> bool) {
-    for command in archive.commands().iter().rev().filter(|it| about(it)) {
+    for command in archive.commands(about) {
         let Ok(at) = command.at.parse::<jiff::Timestamp>() else { continue };
         let mut line = StoryLine::default();
         (line.at, line.text) = (format!("{at:.3}"), format!("At {}, {}.", command.me, command.text));

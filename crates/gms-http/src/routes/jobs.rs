@@ -19,9 +19,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     let waits_for = app.majority_advice().await?;
     let (me, view) = (&status.me.name, status.view.as_deref());
     let group_of = |role: &str| view?.group_of(role).map(String::from);
-    let mut roles = convert::roles(&status, now_ms()).roles;
+    let is_meant = |role: &str| role == name || group_of(role).as_ref() == Some(&name);
+    let mut roles = convert::roles_where(&status, now_ms(), is_meant).roles;
     roles.retain(|it| it.job.is_some() || it.lock.is_some() || status.is_stale());
-    roles.retain(|it| it.role == name || group_of(&it.role).as_ref() == Some(&name));
     // A shard's history is stored under its group.
     let past = app.archive.job(group_of(&name).as_ref().filter(|_| !roles.is_empty()).unwrap_or(&name));
     let shown = label(&name);
