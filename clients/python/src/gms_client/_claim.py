@@ -193,13 +193,17 @@ class Claim:
 
     def _give_back(self, grants: list[Grant] | None) -> None:
         """Releases turns, or closes the claim. Their work must have stopped (cl-3)."""
-        with self._lock:
-            keys = list(self._secrets) if grants is None else [(grant.role, grant.token) for grant in grants]
-            stopped = [
-                {"role": role, "token": token, "secret": secret}
-                for role, token in keys
-                if (secret := self._secrets.pop((role, token), None))
-            ]
+        if grants is None:
+            with self._lock:
+                keys = list(self._secrets)
+        else:
+            # Without the lock, because a signal handler may hold it while it waits for `_returning`.
+            keys = [(grant.role, grant.token) for grant in grants]
+        stopped = [
+            {"role": role, "token": token, "secret": secret}
+            for role, token in keys
+            if (secret := self._secrets.pop((role, token), None))
+        ]
         verb, body = ("close", {}) if grants is None else ("release", {"turns": list(map(_name, grants))})
         # A closing client waits for a frozen member once, not once for each claim.
         if self._endpoint.failed_at <= self._endpoint.closed_at:
