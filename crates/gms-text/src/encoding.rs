@@ -1,6 +1,6 @@
 //! Undoes what editors do to text: byte order marks, UTF-16, line ends and indentation.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 
 use encoding_rs::{Encoding, UTF_8};
 use encoding_rs_io::DecodeReaderBytes;
@@ -69,9 +69,18 @@ pub fn lookalike(line: &str) -> Option<&'static str> {
 
 /// Turns a stream of marked UTF-16 into UTF-8, and passes any other stream on.
 ///
-/// Invalid bytes may become U+FFFD, so the caller must not use a line that has one.
-pub fn transcode(from: impl Read) -> impl BufRead {
-    BufReader::new(DecodeReaderBytes::new(from))
+/// It also returns whether the stream has a byte order mark. Only then may invalid bytes have become
+/// U+FFFD, and the caller must not use a line that has one.
+///
+/// # Errors
+///
+/// The stream's first bytes can't be read.
+pub fn transcode(mut from: impl Read) -> io::Result<(impl BufRead, bool)> {
+    let mut start = Vec::new();
+    from.by_ref().take(3).read_to_end(&mut start)?;
+    let is_marked = Encoding::for_bom(&start).is_some();
+    let whole = io::Cursor::new(start).chain(from);
+    Ok((BufReader::new(DecodeReaderBytes::new(whole)), is_marked))
 }
 
 #[cfg(test)]
@@ -90,7 +99,7 @@ mod tests {
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
             let bytes: Vec<u8> = "\u{feff}é\r\n🦀".encode_utf16().flat_map(order).collect();
             assert_eq!(decode(&bytes), "é\n🦀");
-            assert_eq!(std::io::read_to_string(transcode(&bytes[..])).unwrap(), "é\r\n🦀");
+            assert_eq!(io::read_to_string(transcode(&bytes[..]).unwrap().0).unwrap(), "é\r\n🦀");
         }
     }
 

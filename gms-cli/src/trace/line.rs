@@ -30,7 +30,7 @@ pub(crate) struct Line {
     #[serde(skip)]
     pub(crate) sentence: Option<String>,
 
-    // The fields of particular steps, messages and events. docs/reference/api.md explains them.
+    // The fields of particular steps, messages and events.
     pub(crate) wall: String,
     pub(crate) addr: String,
     pub(crate) check_addr: String,

@@ -58,8 +58,9 @@ impl Traces {
     pub(super) fn read(files: &[PathBuf], chosen: Option<RangeInclusive<u64>>) -> Result<Self, Failure> {
         let mut traces = Self { chosen, ..Self::default() };
         for file in files {
-            let opened = gms_text::open(file).map(gms_text::transcode);
-            traces.add(file, opened.map_err(|error| unreadable(file, &error))?)?;
+            let opened = gms_text::open(file).and_then(gms_text::transcode);
+            let (reader, is_marked) = opened.map_err(|error| unreadable(file, &error))?;
+            traces.add(file, reader, is_marked)?;
         }
         // A member that started again has a second file, maybe named first. Steps of one file keep their order.
         for lines in traces.members.values_mut() {
@@ -82,14 +83,16 @@ impl Traces {
         members
     }
 
-    fn add(&mut self, file: &Path, reader: impl BufRead) -> Result<(), Failure> {
+    fn add(&mut self, file: &Path, reader: impl BufRead, is_marked: bool) -> Result<(), Failure> {
         let mut clock = None;
         let mut is_trace = false;
         let mut messages = 0;
         let mut skipped = Skipped::default();
         for read in Lines::new(reader) {
             let read = read.map_err(|error| unreadable(file, &error))?;
-            let text = read.text.as_deref().filter(|text| !text.contains(char::REPLACEMENT_CHARACTER));
+            // In a file as a member wrote it, U+FFFD is part of a name.
+            let is_damaged = |text: &str| is_marked && text.contains(char::REPLACEMENT_CHARACTER);
+            let text = read.text.as_deref().filter(|text| !is_damaged(text));
             let line = text.and_then(parse).filter(is_plausible);
             is_trace |= line.is_some();
             let looks_like_other_file =

@@ -155,6 +155,13 @@ fn damage_changes_no_name() {
 }
 
 #[test]
+fn a_trace_keeps_a_name_with_a_replacement_character() {
+    let folder = Folder::new();
+    folder.write("odd.jsonl", folder.read("a.jsonl").replace("\"me\":\"", "\"me\":\"\u{fffd}"));
+    folder.says("diagram odd.jsonl", 0, "\u{fffd}");
+}
+
+#[test]
 fn damaged_lines_are_reported_and_the_rest_kept() {
     let folder = Folder::new();
     let whole = folder.says("diagram a.jsonl", 0, "");
