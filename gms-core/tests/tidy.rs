@@ -100,7 +100,7 @@ fn the_pure_part_is_pure() {
     ];
     // A view decodes records and jobs, and makes one slice of a list, on first use. No caller can tell that from doing it at once.
     const LAZY: [&str; 3] = [
-        "gms-core/src/view/roles/decoded.rs",
+        "gms-core/src/view/roles/requests.rs",
         "gms-core/src/view/pages.rs",
         "gms-core/src/view/roles/rows.rs",
     ];

@@ -188,6 +188,20 @@ impl Member {
         requests.touched_since(RawRequests::new(&old.roles, &old.extensions))
     }
 
+    /// Returns the encoded details of all role requests.
+    pub(crate) fn request_details(&self) -> Option<&[u8]> {
+        extension::find(&self.extensions, extension::REQUESTS)
+    }
+
+    pub(crate) fn set_request_details(&mut self, details: Option<Vec<u8>>) {
+        self.extensions = v2::with_request_bytes(&self.extensions, details);
+    }
+
+    /// Returns a copy with other requests, which have no details yet.
+    pub(crate) fn with_bare_requests(&self, roles: Vec<RoleRequest>) -> Self {
+        self.with_requests(roles, v2::with_request_bytes(&self.extensions, None))
+    }
+
     /// Returns a copy with other requests and extensions. Unlike a clone, it does not copy the old ones
     /// first.
     pub(crate) fn with_requests(&self, roles: Vec<RoleRequest>, extensions: Vec<(u8, Vec<u8>)>) -> Self {

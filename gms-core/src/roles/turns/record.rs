@@ -25,7 +25,6 @@ use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::roles::limits::next_requests_max;
 use crate::time::Timestamp;
-use crate::wire::extension;
 use crate::wire::roles::v2::{self, EncodedDetails};
 
 use super::{RequestOptions, TurnFacts, Turns, Wanted};
@@ -97,16 +96,16 @@ impl Turns {
         self.draft.is_sent = is_complete;
         let is_sent = requests.len() == sent.roles.len()
             && sent.is_damped() == is_damped
-            && extension::find(&sent.extensions, extension::REQUESTS) == bytes.as_deref()
+            && sent.request_details() == bytes.as_deref()
             && requests.iter().zip(&sent.roles).all(|(request, sent)| request.is_covered_by(sent))
             && sent.extension::<TurnKey>() == key;
         if is_sent {
             return None;
         }
-        let mut record = sent.with_requests(requests, v2::with_request_bytes(&sent.extensions, None));
+        let mut record = sent.with_bare_requests(requests);
         record.set_extension(key.as_ref());
         record.set_damped(is_damped);
-        record.extensions = v2::with_request_bytes(&record.extensions, bytes);
+        record.set_request_details(bytes);
         Some(record)
     }
 
