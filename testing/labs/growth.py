@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from http.client import HTTPConnection
+from itertools import cycle
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -30,7 +31,8 @@ from lab import DEADLINE, until
 
 CLIENT = Path(__file__).resolve().parents[2] / "clients/python/src"
 JOBS, SHARDS, DEPARTURES = (100, 1000), (80, 800), (0, 900)
-ROUNDS, LOCKS, RUNS, LISTS = 3, 20, 4, 300
+# A small action is repeated for this many seconds, in each of these rounds.
+ROUND, ROUNDS = 1.5, 3
 # Seconds without a view, after which a change is over.
 CALM = 0.3
 WORKER = """
@@ -121,13 +123,19 @@ class Cluster:
         while last != (last := self.get("/v1/view")["view"]):
             time.sleep(CALM)
 
-    def cost(self, action: Callable[[], object], times: int = 1) -> float:
+    def cost(self, action: Callable[[], object], seconds: float = 0) -> float:
         """Returns the members' CPU time for one action, with the views that follow it."""
         before = sum(map(cpu_ms, self.members))
-        for _ in range(times):
+        end = time.monotonic() + seconds
+        times = 0
+        while not times or time.monotonic() < end:
             action()
+            times += 1
         self.settle()
         return (sum(map(cpu_ms, self.members)) - before) / times
+
+    def typical_cost(self, action: Callable[[], object]) -> float:
+        return median(self.cost(action, ROUND) for _ in range(ROUNDS))
 
     def expect_no_warning(self) -> None:
         for n in range(3):
@@ -144,19 +152,18 @@ def measure_jobs(stack: ExitStack, gms: str, jobs: int) -> Figures:
 
     until("the schedules", lambda: len(scheduled()) == jobs)
     cluster.settle()
-    names = iter(scheduled())
-
-    def typical(action: Callable[[], object], times: int) -> float:
-        return median(cluster.cost(action, times) for _ in range(ROUNDS))
+    names = cycle(scheduled())
 
     def run() -> None:
         cluster.command("jobs", "run", next(names), "--wait")
 
     # A lock that sorts before the jobs renumbers their requests, which makes a longer delta.
     figures = {
-        "one lock": typical(partial(cluster.command, "lock", "x", "--", "true"), LOCKS),
-        "one lock that sorts first": typical(partial(cluster.command, "lock", "a", "--", "true"), LOCKS),
-        "one manual run": typical(run, RUNS),
+        "one lock": cluster.typical_cost(partial(cluster.command, "lock", "x", "--", "true")),
+        "one lock that sorts first": cluster.typical_cost(
+            partial(cluster.command, "lock", "a", "--", "true")
+        ),
+        "one manual run": cluster.typical_cost(run),
         "gms jobs pause --all": cluster.cost(partial(cluster.command, "jobs", "pause", "--all")),
     }
     cluster.expect_no_warning()
@@ -202,8 +209,7 @@ def measure_serving(stack: ExitStack, gms: str, departures: int) -> Figures:
             for guest in guests:
                 guest.terminate()
             until("their leave", lambda: len(cluster.get("/v1/view")["members"]) == 3)
-    ask = partial(cluster.get, "/v1/serving")
-    return {"GET /v1/serving": median(cluster.cost(ask, LISTS) for _ in range(ROUNDS))}
+    return {"GET /v1/serving": cluster.typical_cost(partial(cluster.get, "/v1/serving"))}
 
 
 PARTS = {
