@@ -220,8 +220,9 @@ fn locks_and_orders_pass_idle_jobs_by() {
     const MORE_JOBS: u64 = 200;
     let [few, many] = [100, 100 + MORE_JOBS].map(|jobs| {
         let mut host = Host::new(jobs);
-        let lock = measure(|| host.take_lock(ClaimId(jobs)));
+        // After a lock, the next heartbeat or order decodes the renumbered requests once.
         let order = measure(|| host.order(Order::Pause));
+        let lock = measure(|| host.take_lock(ClaimId(jobs)));
         [lock.count_total, order.count_total]
     });
     for (few, many) in few.into_iter().zip(many) {

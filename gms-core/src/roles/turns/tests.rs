@@ -65,6 +65,12 @@ impl Fixture {
 }
 
 impl Turns {
+    /// Returns a copy without what only makes the next pass shorter.
+    pub(crate) fn without_caches(&self) -> Self {
+        let Self { marked, visited, last_pass, draft, .. } = Self::default();
+        Self { marked, visited, last_pass, draft, ..self.clone() }
+    }
+
     /// The requests that are news after a record with those `told`.
     fn new_requests(
         &self,

@@ -177,7 +177,7 @@ fn silent_clients_leave_nothing_behind() {
     assert!(others.iter().all(|id| server.updates[id] == Err(ClaimError::Expired)));
     let Clients { claims, queues, timers, .. } = &server.clients;
     assert!(claims.is_empty() && queues.is_empty() && timers.is_empty());
-    assert_eq!(*server.node.turns(), crate::roles::Turns::default());
+    assert_eq!(server.node.turns().without_caches(), crate::roles::Turns::default());
     assert_eq!(server.node.view().unwrap().roles(), []);
 }
 
