@@ -3,7 +3,8 @@
 use super::Clues;
 use super::addresses::AdvertiseHint;
 
-/// What a member knows of its peers, beyond the released fields of [`Status`]. Each list has names.
+/// What a member knows of its peers, beyond the released fields of [`Status`](crate::event::Status).
+/// Each list has names.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct PeerReport {
