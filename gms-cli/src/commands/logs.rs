@@ -1,7 +1,6 @@
 //! `gms jobs logs`: the last runs of a job with their output, and the times that it missed.
 //!
-//! Output stays on the host that ran the job, so a host that is down leaves gaps. The API calls a job a *role*,
-//! and a run's scheduled time its *slot*.
+//! Output stays on the host that ran the job, so a host that is down leaves gaps.
 
 mod follow;
 

@@ -1,6 +1,4 @@
 //! `gms why` and `gms history`, which read a member's record of past changes.
-//!
-//! The API calls a job a *role*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;

@@ -7,8 +7,6 @@
 //! The hard case is a missing report. A voter or a job's host that should reply and does not may be hung or
 //! cut off, so the verdict does not count on it for a failover. A member that can't reply, because it is too
 //! old or serves no HTTP API, is *unchecked*: the verdict assumes that it works, and names it in a note.
-//!
-//! Other modules call a voter a *seed*, and a job a *role*.
 
 mod hearsay;
 

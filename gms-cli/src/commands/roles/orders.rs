@@ -1,7 +1,7 @@
 //! `gms jobs run`, `stop` and `ack`: start an extra run of a scheduled job, cancel one, or accept a failure.
 //!
 //! The cluster only records the command, and the host that owns the job carries it out. So `--wait` polls for
-//! the result, which it recognises by the run's scheduled time (`slot_ms`). The API calls a job a *role*.
+//! the result, which it recognises by the run's scheduled time (`slot_ms`).
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Logs a job's events, and the result of each scheduled run.
 //!
-//! One host at a time owns a job, which the cluster calls a *role*. The cluster replicates the state of
+//! One host at a time owns a job. The cluster replicates the state of
 //! its schedule as a [`Progress`]. This module logs how each state differs from the previous one. A new
 //! owner logs the whole state, because the last owner may have died before it could.
 //!

@@ -18,7 +18,7 @@ use crate::daemon::guard::{self, Caller, Standby};
 use crate::daemon::realtime;
 use crate::exit::Failure;
 
-/// The thread that runs the program whenever this member owns the job, which the cluster calls a *role*.
+/// The thread that runs the program whenever this member owns the job.
 #[derive(Debug)]
 pub(crate) struct Lead {
     caller: Arc<Caller>,
