@@ -44,7 +44,7 @@ pub(crate) use roster::JoinRoster;
 /// per input, which delays its heartbeats. The limit for voters is twice as high.
 const QUEUE_MAX: usize = 256;
 /// The limit on queued joiners whose advertised host is unverified: they neither connected from it
-/// nor responded there. Over QUIC, testing one sends that host 2.4 KB in a second.
+/// nor responded there. Over QUIC, testing one sends that host about 7 KB in a second.
 const UNVERIFIED_MAX: usize = 32;
 /// With this many joiners queued, more are likely to follow.
 const BURST: usize = 16;
