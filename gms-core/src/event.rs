@@ -196,7 +196,7 @@ pub struct JoinFailure {
     /// The last rejection, if any.
     pub refusal: Option<JoinRefusal>,
     /// Whom the member asked, and what they last answered.
-    pub search: Search,
+    pub search: Box<Search>,
     /// How long the member tried to join.
     pub tried_for: Duration,
 }

@@ -102,7 +102,7 @@ pub struct Node {
 enum Phase {
     Joining(Box<Joining>),
     InView(Box<InView>),
-    Stopped(State, Past),
+    Stopped(State, Box<Past>),
 }
 
 impl Node {
@@ -264,7 +264,7 @@ impl Node {
         let past = match &self.phase {
             Phase::Joining(joining) => joining.joiner.past(),
             Phase::InView(member) => member.past(),
-            Phase::Stopped(_, past) => past.clone(),
+            Phase::Stopped(_, past) => Past::clone(past),
         };
         Past { turns: self.turns.clone(), ..past }
     }
@@ -541,7 +541,7 @@ impl Node {
             self.last_snapshot = member.build_snapshot(true);
             self.replica.iter_mut().for_each(|replica| replica.remember(member));
         }
-        self.phase = Phase::Stopped(state, self.past());
+        self.phase = Phase::Stopped(state, Box::new(self.past()));
     }
 
     fn stop(&mut self, reason: StopReason, state: State) {
@@ -571,7 +571,7 @@ impl Node {
 
     /// Installs this incarnation's first view, which binds it to that cluster permanently.
     fn enter(&mut self, first: FirstView) {
-        let ended = Phase::Stopped(State::Joining, Past::default());
+        let ended = Phase::Stopped(State::Joining, Box::default());
         let Phase::Joining(joining) = std::mem::replace(&mut self.phase, ended) else {
             debug_assert!(false, "an incarnation joins once");
             return;

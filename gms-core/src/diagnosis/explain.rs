@@ -81,7 +81,7 @@ mod tests {
     use crate::testing::seed;
 
     fn failure(seeds: Vec<SeedAnswer>) -> String {
-        let search = Search::Seeds((0..).map(seed).zip(seeds).collect());
+        let search = Box::new(Search::Seeds((0..).map(seed).zip(seeds).collect()));
         JoinFailure { refusal: None, search, tried_for: Duration::from_millis(24_013) }.to_string()
     }
 

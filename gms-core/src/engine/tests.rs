@@ -23,7 +23,7 @@ fn wait_after(engine: &mut Engine, reason: StopReason) -> Option<Duration> {
 fn failed(refusal: Option<JoinRefusal>) -> StopReason {
     StopReason::JoinFailed(JoinFailure {
         refusal,
-        search: Search::Seeds(Vec::new()),
+        search: Box::new(Search::Seeds(Vec::new())),
         tried_for: Duration::from_secs(1),
     })
 }

@@ -507,7 +507,7 @@ impl Joining {
         let search = self.search(now);
         self.outcome = Some(JoinOutcome::Failed(JoinFailure {
             refusal: self.rejection_to_report(&search),
-            search,
+            search: Box::new(search),
             tried_for: now.since(self.started),
         }));
     }

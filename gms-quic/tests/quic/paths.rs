@@ -43,7 +43,7 @@ async fn narrow_path(server: SocketAddr, lost: usize) -> SocketAddr {
     tokio::spawn(async move {
         let mut packet = [0; 2048];
         let mut client = server;
-        for number in 0_usize.. {
+        for number in 0..usize::MAX {
             let (length, from) = socket.recv_from(&mut packet).await.unwrap();
             if from != server {
                 client = from;

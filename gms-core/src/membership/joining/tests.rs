@@ -420,7 +420,8 @@ fn a_final_refusal_ends_joining() {
         let mut test = asked();
         test.joining.handle_join_refused(at(1_020), &refusal, &mut test.out);
         let answers = [SeedAnswer::Coordinator(addr(6)), SeedAnswer::NotInCluster, SeedAnswer::NotInCluster];
-        let (search, tried_for) = (Search::Seeds(by_seed(answers)), Duration::from_millis(20));
+        let search = Box::new(Search::Seeds(by_seed(answers)));
+        let tried_for = Duration::from_millis(20);
         assert_eq!(test.failure(), JoinFailure { refusal: Some(refusal), search, tried_for });
     }
 }
@@ -472,8 +473,11 @@ fn joining_ends_only_with_a_timeout() {
     test.passes(24_999);
     assert_eq!(test.joining.outcome(), None);
     test.passes(25_000);
-    let search =
-        Search::Seeds(by_seed([SeedAnswer::NoAnswer, SeedAnswer::Misfit(misfit), SeedAnswer::Refused]));
+    let search = Box::new(Search::Seeds(by_seed([
+        SeedAnswer::NoAnswer,
+        SeedAnswer::Misfit(misfit),
+        SeedAnswer::Refused,
+    ])));
     assert_eq!(test.failure(), JoinFailure { refusal: None, search, tried_for: Duration::from_secs(24) });
     test.out.drain();
     test.passes(26_000);
