@@ -33,6 +33,9 @@ pub use services::{
     is_services_tag, named_service, named_services, service_in,
 };
 
+/// A key and its value.
+type Tag = (String, String);
+
 /// Longest value of a tag, in bytes.
 pub const TAG_VALUE_BYTES_MAX: usize = 128;
 /// Most tags of one member.

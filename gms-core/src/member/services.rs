@@ -16,8 +16,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::tags::Tag;
-use super::{Member, TAG_VALUE_BYTES_MAX, TAGS_MAX};
+use super::{Member, TAG_VALUE_BYTES_MAX, TAGS_MAX, Tag};
 
 /// Most named services of one member.
 pub const SERVICES_MAX: usize = 24;

@@ -8,15 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Tag;
 use super::services::{SERVICE_TAG, named_services, service_in};
 
 /// How many keys or values a sentence names.
 const NAMED_MAX: usize = 12;
 /// Begins the keys that GMS sets itself.
 const OWN_PREFIX: &str = "gms.";
-
-/// A key and its value.
-pub(super) type Tag = (String, String);
 
 /// Parses one `KEY=VALUE`, in which a comma separates nothing.
 ///
