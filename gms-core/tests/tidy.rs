@@ -59,10 +59,8 @@ fn every_module_says_what_it_is_for() {
 
 #[test]
 fn no_two_types_of_the_core_share_a_name() {
-    const EXCEPTIONS: [(&str, &str); 2] = [
-        ("/layout.rs", "each type is the frozen encoding of its namesake, and is written `layout::Name`"),
-        ("/platform.rs", "a type for Linux has a replacement for other systems, and a build has only one"),
-    ];
+    const EXCEPTIONS: [(&str, &str); 1] =
+        [("/layout.rs", "each type is the frozen encoding of its namesake, and is written `layout::Name`")];
     let mut homes: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for file in product_files().filter(|file| file.name.starts_with("gms-core/src/")) {
         for name in type_names(file.product()) {

@@ -36,6 +36,10 @@ fn every_problem_is_listed_documented_and_mended() {
     made.remove("join_leads_nowhere");
     made.remove("reunited");
     let warnings = read("gms-core/src/event/warning.rs");
+    // A variant may have a code of its own in place of its name.
+    let own_code = Regex::new(r#"#\[strum\(serialize = "(\w+)"\)\]\n +\w+"#).unwrap();
+    made.extend(own_code.captures_iter(&warnings).map(|it| it[1].to_owned()));
+    let warnings = own_code.replace_all(&warnings, "");
     let word = Regex::new(r"\B[A-Z]").unwrap();
     let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);
     made.extend(variants.iter().map(|name| word.replace_all(name, "_$0").to_lowercase()));
