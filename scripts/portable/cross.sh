@@ -12,6 +12,7 @@ export PATH=$tools/rust/bin:$tools/zig/bin:$PATH CARGO_TARGET_DIR=${CARGO_TARGET
 macos=aarch64-apple-darwin windows=x86_64-pc-windows-msvc
 # The Rust from conda-forge is older than the workspace asks for. Raise its version below when the code needs more.
 flags=(--locked --ignore-rust-version)
+[ ! -x "$tools/rust/bin/rustc" ] || export RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/portable/older-rustc.sh
 
 has_library() { [ -d "$(rustc --print target-libdir --target "$1")" ]; }
 
