@@ -376,10 +376,7 @@ impl InView {
         if self.quorum_state.is_renewal_due(&self.facts) {
             self.health.request_acks(&self.facts, out);
         }
-        if beats {
-            self.roles.mark_all();
-        }
-        if beats || self.roles.poll_timeout().is_some_and(|at| at <= self.facts.now) {
+        if self.roles.handle_timeout(self.facts.now, beats) {
             self.recheck_roles(out);
         }
         if beats {

@@ -55,6 +55,8 @@ pub(crate) struct RoleTracker {
     /// When to recheck, if the next heartbeat may be too late.
     recheck_at: Option<Timestamp>,
     is_due: bool,
+    /// When to recheck all roles, if a view has brought the round of heartbeats forward that would have.
+    recheck_all_at: Option<Timestamp>,
     /// The roles that views have touched since the last recheck, and those that time may soon change.
     unchecked: Scope,
     /// The roles that were rechecked since the last plan.
@@ -161,9 +163,25 @@ impl RoleTracker {
         self.lapsed.insert(member, shown.min(self.expected(facts)));
     }
 
-    /// Makes the next recheck look at all roles, as time may have changed any of them.
-    pub(crate) fn mark_all(&mut self) {
-        self.unchecked = Scope::All;
+    /// Keeps the next recheck of all roles at `planned`, although a view brings that round of heartbeats forward.
+    ///
+    /// A busy lock makes hundreds of views a second, and each would cost a pass over all jobs.
+    //= docs/protocol.md#ro-1
+    pub(crate) fn keep_pace(&mut self, facts: &Facts, planned: Timestamp) {
+        if facts.view.has_roles() && facts.view.is_voter(&facts.me.id) {
+            self.recheck_all_at.get_or_insert(planned);
+        }
+    }
+
+    /// Returns whether a recheck is due. Once in each heartbeat interval it covers all roles, as time may have
+    /// changed any of them. `beats` says that a round of heartbeats is due.
+    pub(crate) fn handle_timeout(&mut self, now: Timestamp, beats: bool) -> bool {
+        let covers_all = self.recheck_all_at.map_or(beats, |at| at <= now);
+        if covers_all {
+            self.recheck_all_at = None;
+            self.unchecked = Scope::All;
+        }
+        covers_all || beats || self.recheck_at.is_some_and(|at| at <= now)
     }
 
     /// Returns the roles to recheck, if `change` has the records that members have asked for.
@@ -284,15 +302,15 @@ impl RoleTracker {
 
     /// Schedules an immediate recheck of all roles, if this member is a voter and the view has any.
     pub(crate) fn recheck_now(&mut self, facts: &Facts) {
-        self.mark_all();
+        self.unchecked = Scope::All;
         if facts.view.has_roles() && facts.view.is_voter(&facts.me.id) {
             self.recheck_at = Some(facts.now);
         }
     }
 
     /// When to call [`RoleTracker::recheck`] between two heartbeats.
-    pub(crate) const fn poll_timeout(&self) -> Option<Timestamp> {
-        self.recheck_at
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.recheck_at.into_iter().chain(self.recheck_all_at).min()
     }
 
     /// Since when a role has waited for the next view, as of the last recheck.
@@ -382,5 +400,24 @@ mod tests {
         test.tracker.recheck_at = Some(now + test.facts.timing().member_timeout);
         test.tracker.recheck(&test.facts, &Scope::All, Vec::new(), Some(now));
         assert_eq!(test.tracker.poll_timeout(), Some(now + test.facts.timing().request_interval()));
+    }
+
+    //= docs/protocol.md#ro-1
+    #[test]
+    fn views_keep_the_pace_of_full_rechecks() {
+        let Fixture { facts, mut tracker, .. } = Fixture::new(3, &RoleRequest::new("job"));
+        let interval = facts.timing().heartbeat_interval;
+        let planned = facts.now + interval;
+        tracker.recheck_at = None;
+        tracker.unchecked = Scope::NONE;
+        for early in [facts.now, facts.now + interval / 2] {
+            tracker.keep_pace(&facts, early + interval);
+            assert!(tracker.handle_timeout(early, true));
+            assert_eq!(tracker.unchecked, Scope::NONE);
+        }
+        assert_eq!(tracker.poll_timeout(), Some(planned));
+        assert!(tracker.handle_timeout(planned, false));
+        assert_eq!(tracker.unchecked, Scope::All);
+        assert_eq!(tracker.poll_timeout(), None, "without views, the heartbeats are the only timer");
     }
 }

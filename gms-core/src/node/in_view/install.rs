@@ -169,6 +169,7 @@ impl InView {
         self.voters.handle_view_installed(&self.facts, Some(&old));
         self.plan_voters(false, out);
         self.stop_if_needed(out);
+        self.roles.keep_pace(&self.facts, self.heartbeats.poll_timeout());
         self.heartbeats.confirm_view(&self.facts, change);
         if old.timing() != self.facts.timing() {
             // Our next round and the peers' deadlines were planned with the old interval.
