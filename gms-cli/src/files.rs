@@ -1,5 +1,6 @@
 //! Reads the files that flags name, such as keys and secrets, within size limits.
 
+use std::fmt::Display;
 use std::fs::Metadata;
 use std::io;
 use std::path::Path;
@@ -16,6 +17,13 @@ static CHECKED_USER: OnceLock<u32> = OnceLock::new();
 /// The text in a file or a pipe.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
     gms_text::read(file, limits::TEXT)
+}
+
+/// Says why a file can't be read, and what to do. `file` is its path, after the flag if that helps.
+pub(crate) fn unreadable(file: impl Display, error: &io::Error) -> Failure {
+    let is_damaged = error.kind() == io::ErrorKind::InvalidData;
+    let step = if is_damaged { "save it as UTF-8" } else { "name a readable file" };
+    Failure::usage(format!("{file} can't be read ({error}): {step}"))
 }
 
 /// Refuses a file that says what to run, if another user may write it. The error is a clause.
@@ -40,12 +48,8 @@ pub(crate) fn read_stdin() -> io::Result<String> {
 
 /// The secret in a file, without the line's end.
 pub(crate) fn read_secret(file: &Path) -> Result<String, Failure> {
-    let text = read_text(file).map_err(|error| {
-        Failure::usage(format!(
-            "--http-secret {} can't be read ({error}): name a readable file",
-            file.display()
-        ))
-    })?;
+    let text =
+        read_text(file).map_err(|error| unreadable(format!("--http-secret {}", file.display()), &error))?;
     let secret = text.trim();
     if secret.is_empty() || !secret.bytes().all(|b| b.is_ascii_graphic()) {
         let file = file.display();

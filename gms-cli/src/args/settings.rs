@@ -19,6 +19,7 @@ use super::usage::sentence;
 use super::values::OrOff;
 use super::{RunArgs, habits};
 use crate::exit::Failure;
+use crate::files::unreadable;
 use crate::package;
 
 /// Flags that take a whole list as their one value.
@@ -40,8 +41,8 @@ impl Settings {
     /// The file can't be read, is no TOML, or has a key or a value that the flags don't know. Or another user
     /// may write it, and so choose the member's health check and hooks.
     pub(crate) fn read(file: &Path) -> Result<Self, Failure> {
-        let opened = gms_text::open(file).map_err(|error| unreadable(file, &error))?;
-        let about = opened.metadata().map_err(|error| unreadable(file, &error))?;
+        let opened = gms_text::open(file).map_err(|error| unreadable(file.display(), &error))?;
+        let about = opened.metadata().map_err(|error| unreadable(file.display(), &error))?;
         crate::files::check_writers(file, &about)
             .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
         Self::read_from(opened, file)
@@ -49,12 +50,13 @@ impl Settings {
 
     /// Like [`Self::read`], for settings that are only shown, or meant for another host. Anybody may own them.
     pub(crate) fn read_draft(file: &Path) -> Result<Self, Failure> {
-        Self::read_from(gms_text::open(file).map_err(|error| unreadable(file, &error))?, file)
+        Self::read_from(gms_text::open(file).map_err(|error| unreadable(file.display(), &error))?, file)
     }
 
     fn read_from(opened: File, file: &Path) -> Result<Self, Failure> {
         let name = file.display();
-        let text = gms_text::read_from(opened, limits::TEXT).map_err(|error| unreadable(file, &error))?;
+        let text =
+            gms_text::read_from(opened, limits::TEXT).map_err(|error| unreadable(file.display(), &error))?;
         Self::parse(&text)
             .map_err(|(line, wrong)| Failure::usage(format!("{name}, line {line}: {}", excerpt(&wrong))))
     }
@@ -309,10 +311,6 @@ fn unusable(key: &str, value: &Value) -> String {
         }
         _ => format!("{key} has an item that is no string: write each item in quotes"),
     }
-}
-
-fn unreadable(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::usage(format!("{} can't be read ({error}): name a readable file", file.display()))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 //! a time, only those near it are kept.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead};
+use std::io::BufRead;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,7 @@ use jiff::Timestamp;
 
 use super::incidents::is_part_of_incident;
 use crate::exit::Failure;
+use crate::files::unreadable;
 use crate::trace::{Line, parse};
 
 /// A file that begins with more unreadable lines is something else, and may be endless.
@@ -59,7 +60,7 @@ impl Traces {
         let mut traces = Self { chosen, ..Self::default() };
         for file in files {
             let opened = gms_text::open(file).and_then(gms_text::transcode);
-            let (reader, is_marked) = opened.map_err(|error| unreadable(file, &error))?;
+            let (reader, is_marked) = opened.map_err(|error| unreadable(file.display(), &error))?;
             traces.add(file, reader, is_marked)?;
         }
         // A member that started again has a second file, maybe named first. Steps of one file keep their order.
@@ -89,7 +90,7 @@ impl Traces {
         let mut messages = 0;
         let mut skipped = Skipped::default();
         for read in Lines::new(reader) {
-            let read = read.map_err(|error| unreadable(file, &error))?;
+            let read = read.map_err(|error| unreadable(file.display(), &error))?;
             // In a file as a member wrote it, U+FFFD is part of a name.
             let is_damaged = |text: &str| is_marked && text.contains(char::REPLACEMENT_CHARACTER);
             let text = read.text.as_deref().filter(|text| !is_damaged(text));
@@ -174,10 +175,6 @@ fn is_outline(line: &Line) -> bool {
     let is_early_warning = matches!(line.event.as_str(), "member_quiet" | "member_heard");
     let has_joiners = line.step == "event" && !line.joined.is_empty();
     line.step == "incarnation" || is_early_warning || has_joiners || is_part_of_incident(line)
-}
-
-fn unreadable(file: &Path, error: &io::Error) -> Failure {
-    Failure::usage(format!("{} can't be read ({error}): name a readable file", file.display()))
 }
 
 fn no_trace(file: &Path) -> Failure {

@@ -143,9 +143,7 @@ impl Plan {
 fn read(file: &Path) -> Result<Scenario, Failure> {
     let is_stdin = file == Path::new(STDIN);
     let text = if is_stdin { files::read_stdin() } else { files::read_text(file) };
-    let text = text.map_err(|error| {
-        Failure::usage(format!("--scenario {} can't be read ({error}): name a readable file", file.display()))
-    })?;
+    let text = text.map_err(|error| files::unreadable(format!("--scenario {}", file.display()), &error))?;
     let (scenario, warnings) = Scenario::from_toml_with_warnings(&text).map_err(|error| match error {
         ScenarioError::File(text) => Failure::usage(format!("{}, {text}", file.display())),
         error => Failure::usage(format!("{}: {error}", file.display())),

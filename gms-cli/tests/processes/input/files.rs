@@ -144,7 +144,7 @@ fn damage_changes_no_name() {
         units.map(|unit| if unit == 0xa7 { 0xd83e } else { unit }).flat_map(u16::to_le_bytes).collect()
     };
     folder.write("bad.toml", damaged("\nname = 'caf§'\n"));
-    folder.says("config show bad.toml", 2, "line 2 is not UTF-16LE text");
+    folder.says("config show bad.toml", 2, "(line 2 is not UTF-16LE text): save it as UTF-8");
 
     let trace = folder.read("a.jsonl").replacen("\"me\":\"", "\"me\":\"§", 1);
     let latin1 = trace.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect();
