@@ -57,7 +57,7 @@ impl Sockets {
         let _ = self.inbox.send(input);
     }
 
-    /// Sends a message in a datagram, if it fits.
+    /// Sends a message in a datagram, if it fits. A real driver needs a socket that doesn't block when it is full.
     pub(crate) fn send(&self, to: SocketAddr, message: &Message) {
         if let Ok(bytes) = encode(message)
             && bytes.len() <= DATAGRAM_BYTES_MAX
@@ -119,6 +119,8 @@ impl Sockets {
     /// Hands the engine's answer to whoever asked.
     pub(crate) fn answer_check(&self, CheckHandle(handle): CheckHandle, answer: &CheckAnswer) {
         if let Some(mut stream) = self.answerable().1.remove(&handle) {
+            // The asker may never read, and must not block the loop.
+            let _ = stream.set_nonblocking(true);
             let _ = write(&mut stream, &codec::encode_check_answer(answer));
         }
     }
