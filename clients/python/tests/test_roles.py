@@ -1,6 +1,8 @@
 """Roles and shards while nothing fails."""
 
 from itertools import islice
+from queue import Queue
+from threading import Event
 from unittest import mock
 
 from gms_client import Role, shard_of
@@ -108,6 +110,24 @@ class Shards(Case):
                 release.result(DEADLINE)
         self.assertEqual(sum(sizes), 20)
         self.assertLess(len(sizes), 10)
+
+    def test_a_release_ends_while_a_handler_holds_the_claim(self):
+        shards = self.client(self.member()).shards(self.job, 2)
+        self.addCleanup(shards.close)
+        turn = next(shards)
+        claims, is_held, real = Queue(), Event(), Claim._give_back
+
+        def give_back(claim, grants):
+            claims.put(claim)
+            is_held.wait(DEADLINE)
+            real(claim, grants)
+
+        with mock.patch.object(Claim, "_give_back", give_back):
+            release = background(turn.release)
+            # A signal handler that interrupts `take` has this lock, and its own release waits for ours.
+            with claims.get(timeout=DEADLINE)._lock:
+                is_held.set()
+                release.result(DEADLINE)
 
     def test_leaving_the_loop_keeps_shards_in_work(self):
         client = self.client(self.member())
