@@ -309,9 +309,8 @@ fn services(member: &gms_core::Member) -> Vec<MemberService> {
 
 /// Fills in which `members` are quiet: they have just missed a heartbeat. A [`Status`] does not say that.
 pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
-    let quiet: Vec<String> = quiet.iter().map(ToString::to_string).collect();
     for member in members {
-        member.quiet = Some(quiet.contains(&member.id));
+        member.quiet = Some(id_of(member).is_some_and(|id| quiet.contains(&id)));
         if member.quiet == Some(true) {
             member.withdraw(&crate::Service::Quiet);
         }
@@ -321,14 +320,20 @@ pub fn mark_quiet(members: &mut [Member], quiet: &[MemberId]) {
 /// Fills in which `members` are quiet for followers, which of them for a bad link, and which are leaving.
 pub fn mark_shown(members: &mut [Member], shown: &Shown) {
     mark_quiet(members, &shown.quiet);
-    let gray: Vec<String> = shown.gray.iter().map(|it| it.id.to_string()).collect();
-    let leaving: Vec<String> = shown.leaving.iter().map(ToString::to_string).collect();
     for member in members {
-        member.bad_link = gray.contains(&member.id).then_some(true);
-        if leaving.contains(&member.id) {
+        let id = id_of(member);
+        member.bad_link = shown.gray.iter().any(|it| Some(it.id) == id).then_some(true);
+        if id.is_some_and(|id| shown.leaving.binary_search(&id).is_ok()) {
             member.withdraw(&crate::Service::Leaving);
         }
     }
+}
+
+/// After a wave of leaves, the core's lists have far more ids than a view has members. Printing them all
+/// would cost more than the rest of a request.
+fn id_of(member: &Member) -> Option<MemberId> {
+    let number = u128::from_str_radix(&member.id, 16).ok()?;
+    Some(MemberId::from_bytes(number.to_be_bytes()))
 }
 
 /// The seeds, with what is known of each.
