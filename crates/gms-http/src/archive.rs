@@ -209,7 +209,8 @@ impl Archive {
         }
     }
 
-    /// The last few commands of each kind that match `about`, newest first.
+    /// The last few commands of each kind that match `about`, newest first. The next older one of a kind
+    /// stands for all that are left out, and says so in its text.
     pub(crate) fn commands(&self, about: impl Fn(&PastCommand) -> bool) -> Vec<PastCommand> {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let mut counts = BTreeMap::<&str, usize>::new();
@@ -219,6 +220,10 @@ impl Archive {
             *count += 1;
             if *count <= TOLD_COMMANDS_MAX {
                 told.push(command.clone());
+            } else if *count == TOLD_COMMANDS_MAX + 1 {
+                let mut rest = command.clone();
+                rest.text = format!("earlier {} commands came too: gms history lists them", command.command);
+                told.push(rest);
             }
         }
         told

@@ -571,6 +571,7 @@ fn a_repeated_command_neither_floods_a_story_nor_hides_another() {
         archive.remember_command(command(second, "tags", "b"));
     }
     let told = archive.commands(|it| it.member.as_deref() == Some("a"));
+    assert_eq!(told[16].text, "earlier tags commands came too: gms history lists them");
     let times = Vec::from_iter(told.into_iter().map(|it| it.at));
-    assert_eq!(times, Vec::from_iter((25..=40).rev().chain([0]).map(at)));
+    assert_eq!(times, Vec::from_iter((24..=40).rev().chain([0]).map(at)));
 }
