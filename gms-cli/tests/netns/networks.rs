@@ -84,8 +84,12 @@ fn doctor_names_a_stale_nat() {
 #[test]
 #[ignore = "needs root, ip and nft"]
 fn doctor_names_a_blocked_direction() {
-    in_network(Network::BlockedInbound, |mut site| {
+    in_network(Network::Plain, |mut site| {
+        // A first start needs all voters, so the firewall comes later.
+        site.form();
         let turn = site.until_turn();
+        site.cluster.lab.set_network(Network::BlockedInbound, 7790).expect("the firewall is made");
+        site.restart_seed();
         // Over QUIC, the answers to the member's own questions come to that port too.
         site.until_doctor(Some(match site.transport {
             "udp" => "the cluster gets no answer from the advertised address 10.214.77.3:7790",
