@@ -194,7 +194,8 @@ pub(crate) static CASES: &[Case] = &[
     case(&[RemovalVoteBeforeR], of!(stays_behind_with_friends), 8, HONEST),
     case(&[AckNotWaitedFor], of!(stays_behind_with_friends), 8, HONEST),
     case(&[NoHold], DEAF, 8, "who hears nobody is out in time"),
-    case(&[RemovalVoteTakenBack], MIXED, 200, HONEST),
+    // The first day that shows it does so by the suspect's lease, and not by a vote.
+    case(&[RemovalVoteTakenBack], MIXED, 200, ISOLATED),
     case(&[AckAfterGrant], of!(parted_between_vote_and_view), 8, HONEST),
     case(&[RemovalVotesOutliveBase], of!(views_change_while_votes_come), 12, "fences count in their base"),
     case(&[OneLookIsEnough], CLOSED, 8, "a closed port removes nobody"),
