@@ -8,6 +8,7 @@
 #
 # A failure ends only its part. A part that has passed on the same files is skipped: remove target/long to repeat it.
 # BUDGET is the number of seconds for which fuzz, sweeps, nemesis and mixed each search, from new random seeds.
+# RELEASE_FILES names a folder that scripts/release.sh has filled. The parts then check those files, and build none.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
@@ -26,10 +27,15 @@ released() {
     export GMS_RELEASED
 }
 
-# release_files: builds the files that users download. The parts share this one optimised build, which takes long.
+# release_files: builds the files that users download into $dist, and names their program $shipped. The labs run it,
+# because a few clusters of unoptimised members fill two cores, and then starve.
 release_files() {
-    rm -rf "$target/long/dist"
-    step 60m "compile the release files" scripts/release.sh "$target/long/dist"
+    dist=$(realpath -m "${RELEASE_FILES:-$target/long/dist}")
+    if [ -z "${RELEASE_FILES:-}" ]; then
+        rm -rf "$dist"
+        step 60m "compile the release files" scripts/release.sh "$dist"
+    fi
+    shipped=$(realpath -e "$dist"/gms-*-linux) || fail "$dist has no program: fill it with scripts/release.sh"
 }
 
 manual() {
@@ -154,74 +160,75 @@ owners() {
 # Identical replicas whose voters replace themselves.
 replicas() {
     is_root || { not_here "replicas: all" "needs root" && return; }
-    compile
-    released
-    python_step 20m "replicas: all" env JOINS=80 testing/labs/replicas.py "$gms"
+    release_files
+    released optimised
+    python_step 20m "replicas: all" env JOINS=80 testing/labs/replicas.py "$shipped"
 }
 
-# Second clusters. Beside the part above, they would starve its members on two slow cores.
+# Second clusters.
 reunions() {
     is_root || { not_here "reunions: all" "needs root" && return; }
-    compile
-    python_step 20m "reunions: all" env AT_ONCE=5 testing/labs/reunions.py "$gms"
+    release_files
+    python_step 20m "reunions: all" env AT_ONCE=5 testing/labs/reunions.py "$shipped"
 }
 
-# The same with the newest release. Six such clusters over QUIC overload two cores, and then lose their leases.
+# The same with the newest release.
 mixed_reunions() {
     is_root || { not_here "mixed_reunions: all" "needs root" && return; }
-    compile
-    released
-    python_step 20m "mixed_reunions: all" env AT_ONCE=3 testing/labs/mixed_reunions.py "$gms"
+    release_files
+    released optimised
+    python_step 20m "mixed_reunions: all" env AT_ONCE=3 testing/labs/mixed_reunions.py "$shipped"
 }
 
 # Under overload, a listed address seems dead, and the others rightly found clusters of their own (rp-30).
 members_only() {
     is_root || { not_here "members_only: all" "needs root" && return; }
-    compile
-    released
-    python_step 20m "members_only: all" env AT_ONCE=3 testing/labs/members_only.py "$gms"
+    release_files
+    released optimised
+    python_step 20m "members_only: all" env AT_ONCE=3 testing/labs/members_only.py "$shipped"
 }
 
 # Each half-right --join, rolled out to a running cluster.
 rollouts() {
     is_root || { not_here "rollouts: all" "needs root" && return; }
-    compile
-    python_step 20m "rollouts: all" testing/labs/rollouts.py "$gms"
+    release_files
+    python_step 20m "rollouts: all" testing/labs/rollouts.py "$shipped"
 }
 
 # New voters in --join, and neighbouring clusters, through a second failure.
 lists() {
     is_root || { not_here "lists: all" "needs root" && return; }
-    compile
-    python_step 20m "lists: changes" testing/labs/lists.py "$gms"
-    python_step 20m "lists: founding" testing/labs/founding.py "$gms"
+    release_files
+    python_step 20m "lists: changes" testing/labs/lists.py "$shipped"
+    python_step 20m "lists: founding" testing/labs/founding.py "$shipped"
 }
 
 # Zones that lose their network again and again. Its deadlines need the whole machine.
 outages() {
     is_root || { not_here "outages: all" "needs root" && return; }
-    compile
-    released
-    python_step 20m "outages: all" env AT_ONCE=4 testing/labs/outages.py "$gms"
-    python_step 10m "outages: sockets" testing/labs/sockets.py "$gms"
+    release_files
+    released optimised
+    python_step 20m "outages: all" env AT_ONCE=4 testing/labs/outages.py "$shipped"
+    python_step 10m "outages: sockets" testing/labs/sockets.py "$shipped"
 }
 
 # Renews certificates and replaces the CA under a running job, also with one host that is wrong.
 certificates() {
     is_root || { not_here "certificates: all" "needs root" && return; }
-    compile
-    released
-    python_step 15m "certificates: all" testing/labs/certificates.py "$gms"
+    release_files
+    released optimised
+    python_step 15m "certificates: all" testing/labs/certificates.py "$shipped"
 }
 
 # Does what `gms status` advises, after each fault in each mode.
 advice() {
     is_root || { not_here "advice: all" "needs root" && return; }
     compile
-    python_step 20m "advice: all" env AT_ONCE=10 testing/labs/advice.py "$gms"
-    python_step 20m "advice: networks" env AT_ONCE=10 testing/labs/networks.py "$gms"
-    python_step 20m "advice: causes" env AT_ONCE=6 testing/labs/causes.py "$gms"
-    python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" testing/labs/embedded.py "$gms"
+    release_files
+    python_step 20m "advice: all" env AT_ONCE=10 testing/labs/advice.py "$shipped"
+    python_step 20m "advice: networks" env AT_ONCE=10 testing/labs/networks.py "$shipped"
+    python_step 20m "advice: causes" env AT_ONCE=6 testing/labs/causes.py "$shipped"
+    python_step 5m "advice: embedded" env AT_ONCE=10 GMS_EMBEDDED="$(test_program netns)" testing/labs/embedded.py "$shipped"
 }
 
 # Together, these could take over 20 minutes.
@@ -234,13 +241,13 @@ on_kubernetes() {
     local why="needs root and a Docker engine" run
     export KUBELAB_TOOLS=${KUBELAB_TOOLS:-$cache/kubernetes-1.34}
     has_docker && why=$(deploy/tests/kubelab.py check 2>&1) || { echo "skipped: $why" >"$result" && exit 0; }
-    compile
+    release_files
     step 15m "install Kubernetes" deploy/tests/kubelab.py install
     # That script makes the image before it runs any test.
     python_step 10m "install the base image" \
-        env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" only_when_dns_knows_it
+        env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$shipped" only_when_dns_knows_it
     for run in "${@:2}"; do
-        step 20m "$1: $run" env GMS_TEST_PROGRAM="$gms" KUBELAB="$target/long/kubelab-$run" \
+        step 20m "$1: $run" env GMS_TEST_PROGRAM="$shipped" KUBELAB="$target/long/kubelab-$run" \
             python3 -B deploy/tests/on_kubernetes.py "$run"
     done
 }
@@ -323,8 +330,8 @@ artifacts() {
     has_docker || { not_here "artifacts: in containers" "needs root and a Docker engine" && return; }
     released
     release_files
-    python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$target/long/dist" \
-        scripts/deploy.sh "$(python_tools deploy)" "$target"/long/dist/gms-*-linux
+    python_step 20m "artifacts: in containers" env GMS_DOCKER=required "GMS_RELEASE=$dist" \
+        scripts/deploy.sh "$(python_tools deploy)" "$shipped"
 }
 
 releases() {
@@ -345,38 +352,39 @@ old_programs() {
 ordinary() {
     has_docker || { not_here "ordinary: deployments" "needs root and a Docker engine" && return; }
     compile
-    released
+    release_files
+    released optimised
     # That script makes the image before it runs any test.
     python_step 10m "install the image with systemd" \
-        env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$gms" a_first_installation
+        env GMS_DOCKER=required scripts/deploy.sh "$(python_tools deploy)" "$shipped" a_first_installation
     python_step 20m "ordinary: deployments" env "GMS_TEST_BENCH=$gms-bench" \
-        deploy/tests/ordinary.py "$GMS_RELEASED@$release_commit" "$gms"
+        deploy/tests/ordinary.py "$GMS_RELEASED@$release_commit" "$shipped"
     # These rows failed on the release, so they had nothing to compare with.
     sed -n -E '/^(fixed| )/s/^/     /p' "$log"
 }
 
-# The memory and CPU time of members after 2000 joins, for which an unoptimised program is too slow.
+# The memory and CPU time of members after 2000 joins.
 joins() {
     is_root || { not_here "joins: both transports" "needs root" && return; }
     release_files
     python_step 20m "joins: both transports" \
-        testing/labs/replicas.py "$target"/long/dist/gms-*-linux many_joins many_joins_over_quic
+        testing/labs/replicas.py "$shipped" many_joins many_joins_over_quic
 }
 
 # Kills among distant hosts: with a lost SYN, without TCP, and around a renewal.
 kills() {
     is_root || { not_here "kills: all" "needs root" && return; }
     release_files
-    python_step 20m "kills: all" testing/labs/kills.py "$target"/long/dist/gms-*-linux \
+    python_step 20m "kills: all" testing/labs/kills.py "$shipped" \
         lost-syn-udp lost-syn-quic no-tcp renewal renewal-no-icmp renewed-restart
     sed 's/^/     /' "$log"
 }
 
-# Lossy and deaf hosts, among 5 and 36. Unoptimised, two clusters of 36 fill two cores.
+# Lossy and deaf hosts, among 5 and 36.
 gray() {
     is_root || { not_here "gray: all" "needs root" && return; }
     release_files
-    python_step 20m "gray: all" env AT_ONCE=6 testing/labs/gray.py "$target"/long/dist/gms-*-linux
+    python_step 20m "gray: all" env AT_ONCE=6 testing/labs/gray.py "$shipped"
     sed 's/^/     /' "$log"
 }
 
@@ -384,7 +392,7 @@ gray() {
 balancer() {
     is_root || { not_here "balancer: all" "needs root" && return; }
     release_files
-    python_step 20m "balancer: all" testing/labs/failed_requests.py "$target"/long/dist/gms-*-linux
+    python_step 20m "balancer: all" testing/labs/failed_requests.py "$shipped"
     sed 's/^/     /' "$log"
 }
 
@@ -393,7 +401,7 @@ services() {
     is_root || { not_here "services: all" "needs root" && return; }
     install_promtool
     release_files
-    python_step 20m "services: all" testing/labs/services.py "$target"/long/dist/gms-*-linux
+    python_step 20m "services: all" testing/labs/services.py "$shipped"
     sed 's/^/     /' "$log"
 }
 
@@ -423,7 +431,7 @@ large_steps() {
     release_files
     for scenario in "${@:2}"; do
         wanted "$1: $scenario" || continue
-        python_step 10m "$1: $scenario" testing/labs/large.py "$target"/long/dist/gms-*-linux "$scenario"
+        python_step 10m "$1: $scenario" testing/labs/large.py "$shipped" "$scenario"
         sed 's/^/     /' "$log"
     done
 }
@@ -458,8 +466,11 @@ run_part() (
     echo "passed in $((SECONDS - prepared)) s, after $prepared s of compiling" >"$result"
 )
 
-# tree: prints a hash of the files as they are now, committed or not.
-tree() { git ls-files -z --cached --others --exclude-standard | xargs -0 sha256sum 2>&1 | sort | sha256sum | cut -c-16; }
+# tree: prints a hash of the files as they are now, committed or not, and of those in RELEASE_FILES.
+tree() {
+    git ls-files -z --cached --others --exclude-standard |
+        xargs -0 sha256sum ${RELEASE_FILES:+"$RELEASE_FILES"/*} 2>&1 | sort | sha256sum | cut -c-16
+}
 
 # shellcheck disable=SC2086 # one argument for each part
 [ $# -gt 0 ] || set -- $PARTS
