@@ -103,9 +103,10 @@ def follow(site: Site, read: Reader, wrong: dict[int, str]) -> None:
                 host = int(other or reader)
                 assert host == int(owner) and host in wrong, f"h{host} must not get {flag}:\n{text}"
                 if not site.flags[host]:
-                    assert wrong[host] in text or wrong.get(reader, "?") in text, (
-                        f"only one address is named:\n{text}"
-                    )
+                    names_both = wrong[host] in text or wrong.get(reader, "?") in text
+                    # A process outside a cluster does not tell others which address it advertises.
+                    is_unknown = host != reader and "answers, but takes no vote" in text
+                    assert names_both or is_unknown, f"only one address is named:\n{text}"
                     note(f"h{reader} gives h{host} {flag}")
                     site.flags[host] = flag
                     site.start(host)
