@@ -8,8 +8,8 @@ use std::ffi::OsString;
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// Foreign flags, our flag, and what follows it in the tip.
-const HABITS: [(&[&str], &str, &str); 13] = [
+/// Foreign or former flags, our flag, and what follows it in the tip.
+const HABITS: [(&[&str], &str, &str); 14] = [
     (&["--format", "--output", "-o"], "json", ""),
     (&["--event-handler"], "on-event", " PROGRAM"),
     (&["--node", "--node-name"], "name", " NAME"),
@@ -23,6 +23,22 @@ const HABITS: [(&[&str], &str, &str); 13] = [
     (&["--selector", "-l"], "tag", " KEY=VALUE"),
     (&["--rpc-addr", "--http-addr"], "http", " IP:PORT"),
     (&["--rpc-addr", "--http-addr"], "at", " HOST:PORT"),
+    (&["--http-token"], "http-secret", " FILE"),
+];
+
+/// A member of 0.1.11 took these flags, and ignored them.
+const RETIRED: [&str; 11] = [
+    "--batch-window",
+    "--check-timeout",
+    "--final-check-timeout",
+    "--verifiers",
+    "--suspect-recipients",
+    "--quic-watch",
+    "--expect",
+    "--weight",
+    "--not-coordinator",
+    "--quorum-loss",
+    "--quorum-loss-timeout",
 ];
 
 /// Foreign commands, and what follows `gms` in the tip.
@@ -73,7 +89,7 @@ pub(super) fn suggest(mut error: clap::Error, root: &Command, args: &[OsString])
     error
 }
 
-/// Returns the tip for a foreign flag, or for one of ours with a single dash.
+/// Returns the tip for a foreign or retired flag, or for one of ours with a single dash.
 fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String> {
     let has = |flag: &str| {
         let mut all = command.get_arguments();
@@ -81,6 +97,9 @@ fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String>
             arg.get_long() == Some(flag) || arg.get_all_aliases().is_some_and(|it| it.contains(&flag))
         })
     };
+    if RETIRED.contains(&typed) && has("member-timeout") {
+        return Some("delete this flag, which is retired".into());
+    }
     let tip = |typed: &str| our_flag(typed, has).map(|(flag, value)| format!("write --{flag}{value}"));
     if typed.len() != 2 || !typed.starts_with('-') {
         return tip(typed);
