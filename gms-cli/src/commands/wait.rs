@@ -73,7 +73,7 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
         if clock::now() + PERIOD >= began + timeout {
             let timeout = humantime::format_duration(timeout);
             let verdict = if has_answered { verdict(at) } else { None };
-            let verdict = verdict.map_or_default(|line| format!("\n  {line}"));
+            let verdict = verdict.unwrap_or_default();
             return Err(Failure::fault(format!("not ready after {timeout}: {missing}{verdict}")));
         }
         if let Some(note) = progress.note(clock::now().since(began), has_answered, &missing) {
@@ -83,12 +83,15 @@ pub(crate) fn command(args: &WaitArgs, has_default_timeout: bool) -> Result<Code
     }
 }
 
-/// Returns the first line of `gms status`, which has the cause.
+/// Returns the first cause of `gms status` and its step, each after a line break.
 fn verdict(at: At) -> Option<String> {
     let member = remote::first_reader(&At { timeout: VERDICT_TAKES_MAX, ..at }).ok()?;
     let health = super::status::ask(&member).ok()?;
-    let line = format!("{}: {}", grade_word(&health.health).0, health.to_diagnosis().headline);
-    Some(gms_text::escape(&line).into_owned())
+    let diagnosis = health.to_diagnosis();
+    let cause = format!("{}: {}", grade_word(&health.health).0, diagnosis.headline);
+    let step = diagnosis.causes.first().map(|cause| format!("→ {}", cause.next));
+    let lines = [cause].into_iter().chain(step);
+    Some(lines.map(|line| format!("\n  {}", gms_text::escape(&line))).collect())
 }
 
 /// Describes the first unmet condition of `--members` and `--ready`, if any.

@@ -63,6 +63,9 @@ fn a_joiner_blames_its_key() {
     let seed = start("m1", &[]);
     let joiner = start("m2", &[&seed.addr]);
     expect(&joiner.http, "status", 2, "does not have the same cluster key as this member.");
+    let gave_up =
+        complains(&mut gms(&["wait", "--timeout", "2s", "--at", &joiner.http]), 1, &["cluster key"]);
+    assert_has(&gave_up, &["\n  → "]);
 }
 
 #[test]
