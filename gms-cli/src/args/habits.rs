@@ -26,7 +26,7 @@ const HABITS: [(&[&str], &str, &str); 14] = [
     (&["--http-token"], "http-secret", " FILE"),
 ];
 
-/// A member of 0.1.11 took these flags, and ignored them.
+/// The flags that a member of 0.1.11 still parsed.
 const RETIRED: [&str; 11] = [
     "--batch-window",
     "--check-timeout",
@@ -98,7 +98,10 @@ fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String>
         })
     };
     if RETIRED.contains(&typed) && has("member-timeout") {
-        return Some("delete this flag, which is retired".into());
+        // Whoever asked for `leave` relies on the member's exit to stop unsafe work.
+        let instead =
+            if typed == "--quorum-loss" { "; `gms lead` stops work without a majority" } else { "" };
+        return Some(format!("delete this flag, which is retired{instead}"));
     }
     let tip = |typed: &str| our_flag(typed, has).map(|(flag, value)| format!("write --{flag}{value}"));
     if typed.len() != 2 || !typed.starts_with('-') {

@@ -65,6 +65,7 @@ fn habits_from_other_tools_get_our_form() {
         ("drain --http-token=file", "write --http-secret FILE"),
         ("run --check-timeout 1s", "delete this flag"),
         ("lead x --not-coordinator", "delete this flag"),
+        ("run --quorum-loss leave", "`gms lead` stops work"),
         ("stop", "write gms leave"),
         ("start", "write gms run"),
         ("watch", "write gms members --watch"),
