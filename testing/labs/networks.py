@@ -105,7 +105,7 @@ def follow(site: Site, read: Reader, wrong: dict[int, str]) -> None:
                 if not site.flags[host]:
                     names_both = wrong[host] in text or wrong.get(reader, "?") in text
                     # A process outside a cluster does not tell others which address it advertises.
-                    is_unknown = host != reader and "answers, but takes no vote" in text
+                    is_unknown = host != reader and f"10.0.0.{host}:7790 answers, but takes no vote" in text
                     assert names_both or is_unknown, f"only one address is named:\n{text}"
                     note(f"h{reader} gives h{host} {flag}")
                     site.flags[host] = flag
