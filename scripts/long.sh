@@ -8,7 +8,7 @@
 #
 # A failure ends only its part. A part that has passed on the same files is skipped: remove target/long to repeat it.
 # BUDGET is the number of seconds for which fuzz, sweeps, nemesis and mixed each search, from new random seeds.
-# RELEASE_FILES names a folder that scripts/release.sh has filled. The parts then check those files, and build none.
+# RELEASE_FILES is the full path of a folder from scripts/release.sh. The parts then check those files, and build none.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . scripts/released/list.sh
