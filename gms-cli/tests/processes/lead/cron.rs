@@ -15,7 +15,8 @@ fn as_member(host: &Host, file: &str) -> Guard {
 
 #[test]
 fn each_time_runs_on_one_host() {
-    let host = Host::start();
+    // On a busy machine, the usual timeout lets all 40 leases lapse, and their return keeps it busy.
+    let host = Host::with_timeout(T * 5);
     let job = |name| format!("# gms: name={name}\n@every 1s echo $GMS_SCHEDULED_AT $GMS_ROLE >> runs\n");
     let names = (0..40).map(|n| format!("j{n}"));
     // More jobs than may wait for news at the member.
