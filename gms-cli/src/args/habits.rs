@@ -98,7 +98,7 @@ fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String>
         })
     };
     if RETIRED.contains(&typed) && has("member-timeout") {
-        // Whoever asked for `leave` relies on the member's exit to stop unsafe work.
+        // A user of `leave` relies on the member's exit to stop unsafe work.
         let instead =
             if typed == "--quorum-loss" { "; `gms lead` stops work without a majority" } else { "" };
         return Some(format!("delete this flag, which is retired{instead}"));

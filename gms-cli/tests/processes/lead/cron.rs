@@ -15,7 +15,7 @@ fn as_member(host: &Host, file: &str) -> Guard {
 
 #[test]
 fn each_time_runs_on_one_host() {
-    // On a busy machine, the usual timeout lets all 40 leases lapse, and their return keeps it busy.
+    // On a busy machine, an unoptimised member with 40 jobs can stand still for longer than the usual timeout.
     let host = Host::with_timeout(T * 5);
     let job = |name| format!("# gms: name={name}\n@every 1s echo $GMS_SCHEDULED_AT $GMS_ROLE >> runs\n");
     let names = (0..40).map(|n| format!("j{n}"));
