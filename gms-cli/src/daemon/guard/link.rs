@@ -4,8 +4,8 @@
 //! member freezes, the last one runs out. The guardian sends back one-byte [`Notice`]s.
 //!
 //! A guardian may freeze too. So it sets a kernel *timer* that kills it at the permission's `deadline`. It only
-//! peeks at a permission until it has set that timer. A permission that is still in the socket thus shows that the
-//! guardian has not acted on it.
+//! peeks at a permission until it has set that timer. So the oldest permission in the socket shows when a frozen
+//! guardian's timer runs out.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -99,8 +99,9 @@ impl Notice {
 /// Whether the guardian with this end has let its deadline pass, although a newer one waited. That tells a frozen
 /// guardian, which its timer has killed, from one that somebody else has killed.
 pub(super) fn has_missed_renewal(far_end: impl AsFd) -> bool {
-    // The oldest unread permission names the last deadline that the guardian knew.
-    Permission::read(far_end, RecvFlags::PEEK).is_ok_and(|oldest| clock::now() >= oldest.old_deadline)
+    let Ok(oldest_unread) = Permission::read(far_end, RecvFlags::PEEK) else { return false };
+    // The guardian may have frozen before or after it set its timer to this one. A run's first has no old deadline.
+    clock::now() >= oldest_unread.old_deadline.min(oldest_unread.deadline)
 }
 
 /// Waits until there may be something to read. Reads go straight to the kernel: after a freeze, the runtime does not
@@ -226,5 +227,17 @@ mod tests {
         guardian.update(|newer| permission = newer).unwrap();
         assert_eq!(permission, nth(20_000));
         assert!(!member.has_unread());
+    }
+
+    #[tokio::test]
+    async fn a_guardian_that_freezes_as_it_sets_its_first_timer_misses_the_renewal() {
+        for (deadline, is_missed) in [(clock::now(), true), (Timestamp::FAR_FUTURE, false)] {
+            let member = ToGuardian::new().unwrap();
+            let guardian = ToMember::new(member.far_end().try_clone_to_owned().unwrap()).unwrap();
+            member.permit(Permission { deadline, ..Permission::STANDBY }).unwrap();
+            let mut seen = None;
+            guardian.update(|_| seen = Some(has_missed_renewal(member.far_end()))).unwrap();
+            assert_eq!(seen, Some(is_missed));
+        }
     }
 }
