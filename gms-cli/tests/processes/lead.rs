@@ -126,8 +126,10 @@ fn any_two_watchers_may_fail() {
         let left = pid(dir.read("pid").trim());
         let watchers = guardians(&member);
         for (watcher, hit) in watchers.iter().zip(hits) {
-            if let Some(signal) = hit {
-                send_signal(*watcher, signal).unwrap();
+            let Some(signal) = hit else { continue };
+            // If this thread is held up after its first signal, the watchers may be done and gone.
+            if let Err(error) = send_signal(*watcher, signal) {
+                assert!(!is_running(*watcher), "{watcher} gets no {signal:?}: {error}");
             }
         }
         wait_until(&format!("everything has ended after {hits:?}"), || !is_running(left));
