@@ -408,6 +408,7 @@ fn each_part_of_the_headline_keeps_its_chart() {
         }
         let page = dir.read("speed.md");
         assert!(page.contains("| warning of a lost host |") && !page.contains(".svg"), "{page}");
+        assert!(!page.contains("healthy members not seen"), "{page}");
         for run in dir.json("detection.json")["runs"].as_array().unwrap() {
             let [warned, removed] = ["warned_s", "last_s"].map(|it| run["outcome"]["noticed"][it].as_f64());
             assert!(warned < removed && warned.is_some() == (run["scenario"] == "host-loss"), "{run}");

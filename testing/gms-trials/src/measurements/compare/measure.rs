@@ -48,11 +48,15 @@ pub(super) struct Manner {
 
 impl Manner {
     pub(super) fn settle_of(&self, scenario: Scenario, system: &System) -> Duration {
-        match system {
+        let asked = match system {
             System::Peer(Peer::Chitchat) => self.settle_chitchat,
             System::Gms(_) if scenario.is_plain_kill() => self.settle_kill,
             _ => self.settle,
-        }
+        };
+        let (System::Gms(tuning) | System::Program(tuning)) = system else { return asked };
+        // A first start begins anew if it loses a voter in its grace period of 1.25 T, except on loopback.
+        let past_grace = Duration::from_millis(tuning.member_timeout_ms) * 7 / 5;
+        if self.in_lab && scenario != Scenario::Idle { asked.max(past_grace) } else { asked }
     }
 }
 

@@ -232,7 +232,8 @@ impl Plan {
     /// The clusters that rest while others are measured. There are none if they would be too many.
     fn resting(&self) -> Group {
         let all = self.scenarios.iter().flat_map(|scenario| self.clusters(*scenario));
-        let is_slow = |it: &Series| self.manner.settle_of(it.scenario, &it.system) > self.manner.settle;
+        let is_chitchat_slow = self.manner.settle_chitchat > self.manner.settle;
+        let is_slow = |it: &Series| is_chitchat_slow && it.system == System::Peer(Peer::Chitchat);
         let slow = Vec::from_iter(all.filter(|series| is_slow(series) && self.only_waits(series)));
         if slow.len() * self.manner.members <= MEMBERS_AT_ONCE { slow } else { Vec::new() }
     }
@@ -349,6 +350,16 @@ mod tests {
         // On loopback, the plan has left out what needs namespaces.
         plan.scenarios = Scenario::all().collect();
         plan
+    }
+
+    #[test]
+    fn no_fault_hits_a_first_start_in_its_grace_period() {
+        let manner = Manner { in_lab: true, ..plan("--settle 0s").manner };
+        let gms = System::Gms(Tuning::at(Duration::from_secs(20)));
+        for scenario in [Scenario::Crash, Scenario::HostLoss, Scenario::LossOne] {
+            assert!(manner.settle_of(scenario, &gms) > Duration::from_secs(25), "{scenario:?}");
+        }
+        assert_eq!(manner.settle_of(Scenario::Idle, &gms), Duration::ZERO);
     }
 
     #[test]
