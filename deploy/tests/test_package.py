@@ -119,11 +119,12 @@ class Defaults(OneHost):
 
     def test_an_upgrade_restarts_nothing_that_would_stay_down(self) -> None:
         host = self.install()
-        host.sh("systemctl start gms; cp /etc/gms/gms.toml good.toml; echo 'voters = 4' >>/etc/gms/gms.toml")
+        host.sh("systemctl start gms; cp /etc/gms/gms.toml /run/good.toml")
+        host.sh("echo 'voters = 4' >>/etc/gms/gms.toml")
         before = host.show("gms", "MainPID")
         self.assertIn("still run the old release", host.sh(f"{UPGRADE} 2>&1"))
         self.assertEqual(host.show("gms", "MainPID"), before)
-        host.sh("cp good.toml /etc/gms/gms.toml; dpkg-reconfigure gms")
+        host.sh("cp /run/good.toml /etc/gms/gms.toml; dpkg-reconfigure gms")
         self.until(lambda: host.show("gms", "MainPID") not in (before, "0"))
 
     def test_an_upgrade_closes_open_access_and_keeps_units(self) -> None:
