@@ -213,6 +213,9 @@ def small_mtu(site: Site) -> int:
     use_quic(site)
     odd = start_others(site)
     sh(f"ip link set v{odd} mtu 1000")
+    # QUIC sends its handshake as a batch of datagrams, which virtual links would pass whatever their MTU.
+    for host in {*site.members, odd}:
+        sh(f"ip -n h{host} link set eth0 gso_max_segs 1")
     return odd
 
 
