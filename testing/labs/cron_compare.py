@@ -28,7 +28,7 @@ DEADLINE_S = 300
 # Each case is a file of the folder. `JOB` stands for the times and a user, and $OUT names a file to write.
 SAME = {
     "user": "JOB id",
-    "background": "# gms: stop-timeout=1ms\nJOB (sleep 2; echo late; touch $OUT) &",
+    "background": "# gms: stop-timeout=1ms\nJOB (sleep 2; touch $OUT) &",
     "root": "* * * * * root id; pwd",
     "home": "JOB pwd; echo $HOME $LOGNAME",
     "other-home": "HOME=/usr\nJOB pwd",
@@ -90,6 +90,7 @@ DIFFERENT = {
     "no-home": ("* * * * * homeless pwd", "A job without a home"),
     "expired-mail": ("* * * * * gone echo a", "An expired account"),
     "long-output": ("JOB seq 20000", "The mail has all"),
+    "late-output": ("JOB (sleep 1; echo late) &", "The mail lacks"),
     "spaced-value": ('A="a "\nJOB echo "[$A]"', "A quoted value"),
     "subject": ("JOB  echo a ", "The subject"),
     "headers": ("JOB echo a", "The mail is from root"),
