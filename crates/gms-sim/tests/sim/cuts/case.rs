@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use gms_core::Token;
 use gms_sim::network::{Host, Link, StreamMode};
-use gms_sim::{Fault, Scenario, Takes, World, invariants};
+use gms_sim::{Fault, Scenario, Step, Takes, World, invariants};
+
+use crate::at;
 
 pub(crate) const T: Duration = Duration::from_secs(1);
 const ROLE: &str = "r0";
@@ -60,8 +62,13 @@ impl Cluster {
 
     /// Forms the cluster, and runs it until a turn has lasted for `LASTING`.
     pub(crate) fn start(self) -> World {
+        self.start_with(Vec::new())
+    }
+
+    fn start_with(self, faults: Vec<Step>) -> World {
         let Self { members, seeds, seed, .. } = self;
-        let scenario = Scenario { members, seeds, seed, roles: 1, member_timeout: T, ..Scenario::default() };
+        let scenario =
+            Scenario { members, seeds, seed, faults, roles: 1, member_timeout: T, ..Scenario::default() };
         let mut world = World::new(scenario, invariants::all()).expect("a valid scenario");
         follow(&mut world, |_| true, None, INTACT).expect("nothing is cut yet");
         world
@@ -168,7 +175,13 @@ impl Case {
     /// Restarts `hosts` when the cuts have lasted for `after`. That may end any turn, but another
     /// must follow and last.
     pub(crate) fn run_with_restarts(&self, hosts: &[Host], after: Duration) -> Result<Duration, String> {
-        let mut world = self.begin(Duration::ZERO);
+        let seeds = self.cluster.seeds;
+        // A majority that forgets that its list has worked would need all seeds to reach each other (st-25).
+        let needs_directories = hosts.iter().filter(|host| **host < seeds).count() > seeds / 2;
+        let with_directory = (0..seeds).filter(|_| needs_directories);
+        let directories = with_directory.map(|host| at(0, Fault::DefaultDir { host }));
+        let mut world = self.cluster.start_with(directories.collect());
+        self.cuts.iter().for_each(|cut| world.inflict(cut.fault()));
         world.run_for(after);
         hosts.iter().for_each(|host| world.inflict(Fault::Restart { host: *host, elsewhere: false }));
         let gap = follow(&mut world, |_| false, None, RECOVERING)?;
