@@ -79,6 +79,17 @@ impl Startup {
         world.wait(Duration::ZERO, |world| holds(world, faults.is_empty()));
     }
 
+    /// Loses datagrams only until two rounds of requests after the first founding. Lost heartbeats would
+    /// delay the first contact, and may rightly end a first start (st-25).
+    #[track_caller]
+    fn lose_while_founding(&mut self) {
+        let limit = self.world.scenario().member_timeout / 2;
+        self.run(limit, |_, _| clusters() > 0);
+        let calm_at = self.world.now() + limit / 5;
+        self.run(limit, |world, _| world.now() >= calm_at);
+        self.loss = [0.0; 2];
+    }
+
     /// Asserts that one cluster forms within `seconds`, after a number of foundings in the given
     /// range. All running processes must then join it.
     #[track_caller]
@@ -103,6 +114,7 @@ fn has_one_cluster(world: &World) -> bool {
 fn twelve_that_start_together_have_one_founder() {
     each_startup(12, 3, |_, startup| {
         startup.start(0..12, 0..50);
+        startup.lose_while_founding();
         startup.agree(3, 1..=1);
     });
 }
@@ -121,6 +133,7 @@ fn seeds_that_start_together_wait_for_no_second_round_of_joins() {
 fn two_of_three_seeds_found_without_the_third() {
     each_restart(12, 3, |seed, startup| {
         startup.start((0..12).filter(|host| *host as u64 != seed % 3), 0..50);
+        startup.lose_while_founding();
         startup.agree(3, 1..=1);
     });
 }
