@@ -177,7 +177,8 @@ impl Case {
     pub(crate) fn run_with_restarts(&self, hosts: &[Host], after: Duration) -> Result<Duration, String> {
         let seeds = self.cluster.seeds;
         // A majority that forgets that its list has worked would need all seeds to reach each other (st-25).
-        let needs_directories = hosts.iter().filter(|host| **host < seeds).count() > seeds / 2;
+        // The owner's restart counts too, because the cuts may keep the others out until then.
+        let needs_directories = hosts.iter().filter(|host| **host < seeds).count() + 1 > seeds / 2;
         let with_directory = (0..seeds).filter(|_| needs_directories);
         let directories = with_directory.map(|host| at(0, Fault::DefaultDir { host }));
         let mut world = self.cluster.start_with(directories.collect());
