@@ -54,7 +54,7 @@ impl Manner {
             _ => self.settle,
         };
         let (System::Gms(tuning) | System::Program(tuning)) = system else { return asked };
-        // A first start begins anew if it loses a voter in its grace period of 1.25 T, except on loopback.
+        // A new cluster starts over if it loses a voter in its grace period of 1.25 T, except on loopback.
         let past_grace = Duration::from_millis(tuning.member_timeout_ms) * 7 / 5;
         if self.in_lab && scenario != Scenario::Idle { asked.max(past_grace) } else { asked }
     }
