@@ -43,7 +43,7 @@ use stance::Stance;
 pub(crate) use callers::Rivals;
 pub(crate) use clues::{ChannelsSeen, RefusedVoter};
 pub(crate) use guest::Guest;
-#[cfg(feature = "runtime")]
+#[cfg(any(test, feature = "runtime"))]
 pub(crate) use polling::discovery_request;
 pub(crate) use polling::{Channel, asked};
 pub(super) use polling::{PollTag, next_nonce, seat_of, time_of};
