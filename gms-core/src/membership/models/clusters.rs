@@ -157,6 +157,18 @@ fn two_clusters_never_act_at_the_same_time() {
     }
 }
 
+/// If founding took all seeds, no old cluster would be left to act, and the searches would prove nothing.
+#[test]
+fn a_majority_founds_a_cluster_beside_an_old_lease() {
+    let setting = three();
+    let mut world = World::in_one_cluster(&setting);
+    world.restart(0);
+    world.restart(1);
+    assert!(world.found(&setting, 0, 1 << 1));
+    world.settle(&setting);
+    assert_eq!(world.acting_processes(&setting), 1);
+}
+
 #[test]
 //= docs/protocol.md#st-6
 #[ignore = "takes long: it searches many states"]

@@ -69,7 +69,8 @@ pub(super) struct Setting {
 /// Three seeds in one cluster.
 pub(super) fn three() -> Setting {
     Setting {
-        seeds: seeds_of(3),
+        // A list that has worked lets a majority found a cluster, while the third seed may still act in the old one.
+        seeds: seeds_of(3).decided_by(Token(1)),
         timeouts: Timeouts { member: 1, removal: 2 },
         first_cluster: Some(Timeouts { member: 1, removal: 2 }),
         behind: [0; 3],
