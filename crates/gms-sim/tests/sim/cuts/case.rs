@@ -173,24 +173,39 @@ impl Case {
     }
 
     /// Restarts `hosts` when the cuts have lasted for `after`. That may end any turn, but another
-    /// must follow and last.
+    /// must follow and last. A view that can't change shows only when the role has to move, so the
+    /// owner restarts next.
     pub(crate) fn run_with_restarts(&self, hosts: &[Host], after: Duration) -> Result<Duration, String> {
-        let seeds = self.cluster.seeds;
-        // A majority that forgets that its list has worked would need all seeds to reach each other (st-25).
-        // The owner's restart counts too, because the cuts may keep the others out until then.
-        let needs_directories = hosts.iter().filter(|host| **host < seeds).count() + 1 > seeds / 2;
-        let with_directory = (0..seeds).filter(|_| needs_directories);
-        let directories = with_directory.map(|host| at(0, Fault::DefaultDir { host }));
-        let mut world = self.cluster.start_with(directories.collect());
+        if self.remembers_despite(hosts) {
+            let (world, gap) = self.restart(self.cluster.start(), hosts, after)?;
+            // The cuts may keep `hosts` out until the owner's restart, so that they learn nothing.
+            if self.remembers_despite(&[hosts, &[owner(&world)]].concat()) {
+                return Ok(gap.max(restart_owner(world)?));
+            }
+        }
+        let directories = (0..self.cluster.seeds).map(|host| at(0, Fault::DefaultDir { host }));
+        let (world, gap) = self.restart(self.cluster.start_with(directories.collect()), hosts, after)?;
+        Ok(gap.max(restart_owner(world)?))
+    }
+
+    /// Whether a connected majority has a seed that has not restarted, and so knows that the list
+    /// has worked. Without one, or directories, all seeds must reach each other (st-25).
+    fn remembers_despite(&self, restarted: &[Host]) -> bool {
+        (0..self.cluster.seeds).any(|host| !restarted.contains(&host) && self.is_with_majority(host))
+    }
+
+    /// Makes the cuts, restarts `hosts`, and runs until a turn lasts.
+    fn restart(
+        &self,
+        mut world: World,
+        hosts: &[Host],
+        after: Duration,
+    ) -> Result<(World, Duration), String> {
         self.cuts.iter().for_each(|cut| world.inflict(cut.fault()));
         world.run_for(after);
         hosts.iter().for_each(|host| world.inflict(Fault::Restart { host: *host, elsewhere: false }));
         let gap = follow(&mut world, |_| false, None, RECOVERING)?;
-        // A view that can't change shows only when the role has to move.
-        let (host, _) = turn(&world).expect("a turn lasts");
-        world.inflict(Fault::Restart { host, elsewhere: false });
-        let next = follow(&mut world, |_| false, None, RECOVERING);
-        Ok(gap.max(next.map_err(|why| format!("after a restart of the owner m{host}, {why}"))?))
+        Ok((world, gap))
     }
 
     fn judge(&self, mut world: World) -> Result<Duration, String> {
@@ -207,6 +222,18 @@ impl Case {
         }
         Ok(gap)
     }
+}
+
+fn owner(world: &World) -> Host {
+    turn(world).expect("a turn lasts").0
+}
+
+/// Returns the longest time without an owner after that.
+fn restart_owner(mut world: World) -> Result<Duration, String> {
+    let host = owner(&world);
+    world.inflict(Fault::Restart { host, elsewhere: false });
+    let gap = follow(&mut world, |_| false, None, RECOVERING);
+    gap.map_err(|why| format!("after a restart of the owner m{host}, {why}"))
 }
 
 /// Runs until a turn lasts, and returns the longest time without an owner. No owner that
