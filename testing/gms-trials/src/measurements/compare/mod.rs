@@ -82,8 +82,8 @@ pub(crate) struct CompareArgs {
     #[arg(long, default_value = "5s", value_parser = duration)]
     pub(crate) member_timeout: Duration,
     /// How long a new cluster runs undisturbed before it is measured. Default: 10s, but 2m for
-    /// chitchat, which learns its timeout, and 7s before a kill under GMS. A fault always
-    /// waits for GMS's startup grace period
+    /// chitchat, which learns its timeout, and 7s before a kill under GMS. Except on loopback, a
+    /// fault waits for GMS's startup grace period
     #[arg(long, value_parser = duration)]
     pub(crate) settle: Option<Duration>,
     /// How long idle clusters are measured

@@ -160,9 +160,8 @@ impl Plan {
                     .push(format!("chitchat has not settled: it detects failures sooner after {rest} s"));
             }
         }
-        let has_kills = self.scenarios.iter().any(|scenario| scenario.is_plain_kill());
-        if has_kills && self.manner.settle_kill < self.manner.settle {
-            self.notes.push(format!("before a kill, GMS rests for only {} s", SETTLE_KILL.as_secs()));
+        if let Some(rest) = self.rest_before_kills().filter(|rest| *rest < self.manner.settle) {
+            self.notes.push(format!("before a kill, GMS rests for only {} s", rest.as_secs()));
         }
         let groups = Vec::from_iter(self.scenarios.iter().flat_map(|scenario| self.groups(*scenario)));
         if let Some(most @ 2..) = groups.iter().map(Vec::len).max() {
@@ -173,6 +172,13 @@ impl Plan {
         if let Some(most @ 2..) = groups.iter().flatten().map(|series| series.repeats.len()).max() {
             self.notes.push(format!("a cluster serves up to {most} runs, and loses one member in each"));
         }
+    }
+
+    /// The shortest time for which a cluster of GMS rests before a kill, if the plan has kills.
+    fn rest_before_kills(&self) -> Option<Duration> {
+        let kill = *self.scenarios.iter().find(|scenario| scenario.is_plain_kill())?;
+        let ours = self.systems(kill).into_iter().filter(|system| matches!(system, System::Gms(_)));
+        ours.map(|system| self.manner.settle_of(kill, &system)).min()
     }
 
     /// The systems that a scenario is run for.
@@ -360,6 +366,12 @@ mod tests {
             assert!(manner.settle_of(scenario, &gms) > Duration::from_secs(25), "{scenario:?}");
         }
         assert_eq!(manner.settle_of(Scenario::Idle, &gms), Duration::ZERO);
+    }
+
+    #[test]
+    fn the_rest_before_a_kill_includes_the_grace_period() {
+        let rest = plan("--member-timeout 20s").rest_before_kills();
+        assert_eq!(rest, Some(Duration::from_secs(28)));
     }
 
     #[test]
