@@ -90,7 +90,7 @@ DIFFERENT = {
     "no-home": ("* * * * * homeless pwd", "A job without a home"),
     "expired-mail": ("* * * * * gone echo a", "An expired account"),
     "long-output": ("JOB seq 20000", "The mail has all"),
-    "late-output": ("JOB (sleep 1; echo late) &", "The mail lacks"),
+    "late-output": ("JOB (sleep 1; echo late) &", "Debian's mail lacks"),
     "spaced-value": ('A="a "\nJOB echo "[$A]"', "A quoted value"),
     "subject": ("JOB  echo a ", "The subject"),
     "headers": ("JOB echo a", "The mail is from root"),
