@@ -97,7 +97,10 @@ fn different_jobs_with_one_name_show_in_status() {
 
 #[test]
 fn a_mistake_among_many_jobs_shows_in_status() {
-    let (member, dir) = (Member::start("m", &[]), tempfile::tempdir().unwrap());
+    // Each job renews its claim several times in a member timeout. On a busy machine, an unoptimised
+    // member can't answer that often for so many.
+    let cluster = Cluster::with_flags(1, "--member-timeout 20s --log error");
+    let (member, dir) = (cluster.run(0, ""), tempfile::tempdir().unwrap());
     let lines: String = (0..70).map(|n| format!("@yearly echo {n}\n")).collect();
     dir.write("app", lines + "0 25 * * * true\n");
     let _cron = cron(dir.path(), &member);
