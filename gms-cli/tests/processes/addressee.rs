@@ -69,14 +69,14 @@ fn the_secret_of_the_file_goes_to_no_other_address() {
 
 #[test]
 fn checks_and_hooks_reach_their_own_member() {
-    let program = gms(&[]).get_program().to_str().unwrap().to_owned();
     for flags in ["--log warn", "--http-secret secret --socket a.sock"] {
         let dir = TempDir::new().unwrap();
         dir.write_with_mode("secret", 0o600, "word");
-        let hook = format!("#!/bin/sh\ncd /; grep -q lease_started && {program} tag set hook=ran\nexit 0");
-        dir.write_script("hook", &hook);
+        let hook = "#!/bin/sh\ncd /; grep -q lease_started && \"$PROGRAM\" tag set hook=ran\nexit 0";
+        dir.write_script("hook", hook);
         let mut command = dir.command(&format!("{RUN} --http 127.0.0.1:0 --on-event ./hook {flags}"));
-        command.args(["--health-cmd", &format!("cd /; {program} tag set check=ran")]);
+        command.args(["--health-cmd", r#"cd /; "$PROGRAM" tag set check=ran"#]);
+        command.env("PROGRAM", gms(&[]).get_program());
         // As if the shell were set up for another member.
         let member = Member::spawn("a", command.env("GMS_AT", free_addr()));
         member.wait_answer("GET /v1/members/a", |it| {

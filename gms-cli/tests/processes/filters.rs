@@ -134,12 +134,12 @@ fn a_tag_means_the_same_everywhere_or_is_refused() {
 /// Returns the command of `gms-follow@` with these `FLAGS`, after what systemd does to its line.
 fn unit(member: &Member, flags: &str) -> Command {
     let text = fs::read_to_string(gms_lab::in_repository("deploy/systemd/gms-follow@.service")).unwrap();
-    let program = gms(&[]).get_program().to_str().unwrap().to_owned();
-    let text = text.replace("\\\n", " ").replace("$$", "$").replace("/usr/bin/gms", &program);
+    let text = text.replace("\\\n", " ").replace("$$", "$").replace("/usr/bin/gms", r#""$PROGRAM""#);
     let line = text.lines().find_map(|line| line.strip_prefix("ExecStart=/bin/sh -fc '")).unwrap();
     let script = line.split_once('\'').unwrap().0.replace("\\n", "\n");
     let mut command = build("/bin/sh", &["-fc", &script, "gms-follow", "absent.conf"]);
     command.envs([("FLAGS", flags), ("COMMAND", "cat"), ("GMS_AT", &member.http)]);
+    command.env("PROGRAM", gms(&[]).get_program());
     command
 }
 
