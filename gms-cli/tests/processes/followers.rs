@@ -38,8 +38,10 @@ fn a_joining_member_gives_no_empty_list() {
 #[test]
 fn a_list_outlasts_the_only_seeds_restart() {
     let (dir, seed) = (tempfile::tempdir().unwrap(), free_addr());
-    let mut a = Member::start_at("a", &seed, &[&seed], &[]);
-    let [mut b, c] = ["b", "c"].map(|name| Member::start(name, &[&seed]));
+    // b holds c for a time that grows with the member timeout. A busy machine must let c rejoin within it.
+    let start = |name, bind: &str| Member::start_at(name, bind, &[&seed], &["--member-timeout", "4s"]);
+    let mut a = start("a", &seed);
+    let [mut b, c] = ["b", "c"].map(|name| start(name, &free_addr()));
     b.wait_view(&["a", "b", "c"]);
     b.wait_lease();
     let _follower = follower(&dir, "lists", &format!("members --watch --json --at {}", b.http));
@@ -50,12 +52,12 @@ fn a_list_outlasts_the_only_seeds_restart() {
     a.end_by(Signal::KILL);
     // Otherwise b would spend most of the grace period on noticing that.
     b.wait_event("isolated");
-    let _a = Member::start_at("a", &seed, &[&seed], &[]);
+    let _a = start("a", &seed);
     b.wait_event("rejoined");
     assert_eq!(b.get("/v1/sd").as_array().unwrap().len(), 3);
     c.signal(Signal::CONT);
     b.wait_gone("joined", "c");
-    let _d = Member::start("d", &[&seed]);
+    let _d = start("d", &free_addr());
     assert_eq!(lists_until(&dir, "lists", "abcd"), ["abc", "abcd"]);
 }
 

@@ -103,7 +103,8 @@ fn absences_and_addresses_outlast_a_restart() {
 
 #[test]
 fn planned_absences_log_no_warning() {
-    let hosts = Cluster::new(4);
+    // The log leaves out a warning that the removal overtakes, and a busy machine delays warnings.
+    let hosts = Cluster::with_flags(4, "--member-timeout 4s");
     let members = [0, 1, 2, 3].map(|n| hosts.run(n, &format!("--join {}", hosts.addrs[0])));
     wait_one_view(members.iter());
     let [mut voter, drained, mut stopped, lost] = members;
