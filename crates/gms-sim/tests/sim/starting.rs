@@ -82,8 +82,7 @@ impl Startup {
     /// Loses datagrams only until two rounds of requests after the first founding. Lost heartbeats would
     /// delay the first contact, and may rightly end a first start (st-25).
     #[track_caller]
-    fn lose_while_founding(&mut self, seconds: u64) {
-        let limit = Duration::from_secs(seconds);
+    fn lose_while_founding(&mut self, limit: Duration) {
         self.run(limit, |_, _| clusters() > 0);
         let calm_at = self.world.now() + self.world.scenario().member_timeout / 10;
         self.run(limit, |world, _| world.now() >= calm_at);
@@ -114,7 +113,7 @@ fn has_one_cluster(world: &World) -> bool {
 fn twelve_that_start_together_have_one_founder() {
     each_startup(12, 3, |_, startup| {
         startup.start(0..12, 0..50);
-        startup.lose_while_founding(3);
+        startup.lose_while_founding(T / 2);
         startup.agree(3, 1..=1);
     });
 }
@@ -133,7 +132,7 @@ fn seeds_that_start_together_wait_for_no_second_round_of_joins() {
 fn two_of_three_seeds_found_without_the_third() {
     each_restart(12, 3, |seed, startup| {
         startup.start((0..12).filter(|host| *host as u64 != seed % 3), 0..50);
-        startup.lose_while_founding(3);
+        startup.lose_while_founding(T / 2);
         startup.agree(3, 1..=1);
     });
 }
@@ -143,7 +142,7 @@ fn seeds_may_start_last() {
     each_startup(8, 3, |_, startup| {
         startup.start(3..8, 0..50);
         startup.start(0..3, 5_000..5_300);
-        startup.lose_while_founding(9);
+        startup.lose_while_founding(Duration::from_secs(9));
         startup.agree(9, 1..=1);
     });
 }
