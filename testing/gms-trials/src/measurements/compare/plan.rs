@@ -370,8 +370,14 @@ mod tests {
 
     #[test]
     fn the_rest_before_a_kill_includes_the_grace_period() {
-        let rest = plan("--member-timeout 20s").rest_before_kills();
-        assert_eq!(rest, Some(Duration::from_secs(28)));
+        for (timeout, expected) in [("6s", Some("before a kill, GMS rests for only 8 s")), ("20s", None)] {
+            let mut plan = plan(&format!("--member-timeout {timeout}"));
+            // The first notes were made for loopback.
+            plan.notes.clear();
+            plan.note_method();
+            let note = plan.notes.iter().find(|note| note.starts_with("before a kill"));
+            assert_eq!(note.map(String::as_str), expected, "{timeout}");
+        }
     }
 
     #[test]
