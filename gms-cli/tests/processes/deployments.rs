@@ -97,7 +97,7 @@ fn different_jobs_with_one_name_show_in_status() {
 
 #[test]
 fn a_mistake_among_many_jobs_shows_in_status() {
-    // With a short timeout, an unoptimised member on a busy machine keeps losing some of so many claims.
+    // On a busy machine, an unoptimised member with 71 jobs and a short timeout keeps losing claims.
     let cluster = Cluster::with_flags(1, "--member-timeout 20s --log error");
     let (member, dir) = (cluster.run(0, ""), tempfile::tempdir().unwrap());
     let lines: String = (0..70).map(|n| format!("@yearly echo {n}\n")).collect();

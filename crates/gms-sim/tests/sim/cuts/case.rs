@@ -228,7 +228,7 @@ fn owner(world: &World) -> Host {
     turn(world).expect("a turn lasts").0
 }
 
-/// Returns the longest time without an owner after that.
+/// Restarts the owner, and returns the longest time without one.
 fn restart_owner(mut world: World) -> Result<Duration, String> {
     let host = owner(&world);
     world.inflict(Fault::Restart { host, elsewhere: false });
