@@ -65,17 +65,11 @@ fn a_suspended_waiter_queues_again() {
     let _other = host.join("b", &[]);
     let _holder = host.spawn(HOLD);
     host.program(0);
-    let mut waiter = host.spawn("gms lock x --at unix:b.sock --timeout 2s true");
+    let mut waiter = host.spawn("gms lock --verbose x --at unix:b.sock --timeout 2s true");
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
-    // The cluster may list the waiter before it has read its member's answer. Stopped then, it would rightly give up
-    // after --timeout. It wakes for each renewal, so a few wakes show that it has the answer.
-    let wakes = || -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", waiter.0.id())).unwrap();
-        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
-        count.unwrap().trim().parse().unwrap()
-    };
-    let before = wakes();
-    wait_until("the waiter asks again", || wakes() > before + 4);
+    // The cluster may list the waiter before it has read its member's answer. Stopped then, it would give up after
+    // --timeout. It prints this from an answer that it asks the same member for a second later.
+    host.wait_for("log", "still waiting: \"x\" is held at ");
     waiter.signal(Signal::STOP);
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
     waiter.signal(Signal::CONT);
