@@ -245,9 +245,11 @@ impl Sample {
             return Ok(vec!["sh".into(), "-c".into(), line.into()]);
         }
         let socket = name(place) + ".sock";
+        // The socket's file appears a moment before it accepts connections. This flag shows that it does.
+        let listens = format!(r#"grep -q " 00010000 .*[ /]{socket}" /proc/net/unix"#);
         // The member becomes the follower's parent, so both end together.
         let line = format!(
-            "./gms-bench tethered sh -c 'until [ -S {socket} ]; do sleep 0.05; done
+            "./gms-bench tethered sh -c 'until {listens}; do sleep 0.05; done
                 exec ./gms members --watch {filter} --json --at unix:{socket}' &
             exec ./gms run {security} --http={http} --socket={socket} {flags} {mode} >&2"
         );
