@@ -68,7 +68,7 @@ fn a_suspended_waiter_queues_again() {
     let mut waiter = host.spawn("gms lock --verbose x --at unix:b.sock --timeout 2s true");
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1] == "b");
     // The cluster may list the waiter before it has read its member's answer. Stopped then, it would give up after
-    // --timeout. It prints this from an answer that it asks the same member for a second later.
+    // --timeout. It prints this line a second later, after another request to the same member.
     host.wait_for("log", "still waiting: \"x\" is held at ");
     waiter.signal(Signal::STOP);
     host.member.wait_answer("GET /v1/roles/x", |lock| lock["candidates"][1].is_null());
