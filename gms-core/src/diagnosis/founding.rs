@@ -6,7 +6,8 @@ use super::Advice;
 pub(crate) fn few_voters(entries: usize) -> Advice {
     let what = match entries {
         0 => "there is no --join, and a new cluster needs three voters",
-        1 => "--join names one voter, and a new cluster needs three",
+        // A running member without `--join` has itself as the one entry.
+        1 => "this member lists no other voter, and a new cluster needs three",
         _ => "--join names two voters, and a new cluster needs three",
     };
     // The second step would turn a half-right list into a second cluster, so it comes last.

@@ -62,6 +62,13 @@ fn each_set_of_answers_has_its_cause() {
 }
 
 #[test]
+fn a_sole_voter_is_not_told_that_it_has_a_join() {
+    let Advice { what, next } = cause(&own(false), &[ThisProcess], plainly).advice(&own(false));
+    assert!(!what.contains("--join"), "{what}");
+    assert!(next.ends_with("add --voters 1"), "{next}");
+}
+
+#[test]
 fn a_refusal_counts_unless_the_cluster_only_lacks_voters() {
     let refused = |refusal: JoinRefusal| {
         let answers = [Isolated, NoAnswer, NoAnswer];
