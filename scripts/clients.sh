@@ -110,7 +110,7 @@ go_module() {
     mkdir example && cd example
     example go >main.go
     go mod init example
-    go mod edit -require gms.invalid/gms@v0.2.0 -replace gms.invalid/gms=../module
+    go mod edit -require gms.invalid/gms@v0.3.0 -replace gms.invalid/gms=../module
     go build
 }
 

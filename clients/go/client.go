@@ -24,7 +24,7 @@ import (
 )
 
 // Version is the release of this package.
-const Version = "0.2.0"
+const Version = "0.3.0"
 
 const (
 	pauseMin = 10 * time.Millisecond

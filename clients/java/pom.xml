@@ -5,7 +5,7 @@
   <!-- Nobody can register a name under .invalid, so this group never resolves to a stranger's code. -->
   <groupId>invalid.gms</groupId>
   <artifactId>gms-client</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <description>Leader election, locks and shards from a GMS cluster</description>
   <licenses>
     <license><name>Apache-2.0</name></license>

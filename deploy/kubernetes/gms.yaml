@@ -62,7 +62,7 @@ spec:
                   matchLabels: { app: gms }
       containers:
         - name: gms
-          image: gms:0.2.0
+          image: gms:0.3.0
           args: [run]
           env:
             - name: GMS_NAME

@@ -21,7 +21,7 @@ spec:
       containers:
         # No readiness probe may ask for the role: a new pod gets it only after an old one has stopped.
         - name: worker
-          image: gms:0.2.0
+          image: gms:0.3.0
           command: [gms]
           args:
             - lead

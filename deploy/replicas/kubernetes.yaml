@@ -51,7 +51,7 @@ spec:
           matchLabelKeys: [pod-template-hash]
       containers:
         - name: web
-          image: gms:0.2.0
+          image: gms:0.3.0
           args:
             - lead
             - job

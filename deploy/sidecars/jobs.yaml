@@ -19,7 +19,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: gms
-          image: gms:0.2.0
+          image: gms:0.3.0
           # A native sidecar starts before the application, and stops after it.
           restartPolicy: Always
           # A sidecar that exits or fails a probe makes its pod unready. So it has no probes, and a shell restarts it.
@@ -49,7 +49,7 @@ spec:
       containers:
         # Put your application here. It reaches its member at 127.0.0.1:7780.
         - name: app
-          image: gms:0.2.0
+          image: gms:0.3.0
           args:
             - lead
             - billing

@@ -40,7 +40,7 @@ spec:
             matchLabels: { app: shop }
       initContainers:
         - name: gms
-          image: gms:0.2.0
+          image: gms:0.3.0
           # A native sidecar starts before the application, and stops after it.
           restartPolicy: Always
           # A sidecar that exits or fails a probe makes its pod unready. So it has no probes, and a shell restarts it.
@@ -74,7 +74,7 @@ spec:
       containers:
         # Put your application here. It reaches its member at 127.0.0.1:7780.
         - name: app
-          image: gms:0.2.0
+          image: gms:0.3.0
           command: [sh, -c, "until gms wait --ready; do sleep 1; done; exec gms members --watch --json"]
           securityContext: *restricted
       volumes:

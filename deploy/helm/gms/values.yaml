@@ -1,4 +1,4 @@
-image: gms:0.2.0
+image: gms:0.3.0
 # A secret with `key` and `http-secret`. If empty, the chart makes one. Set it with `helm template` or Argo CD:
 # they draw a new key each time.
 existingSecret: ""
