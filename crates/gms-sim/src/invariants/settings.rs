@@ -1,8 +1,9 @@
 //! Invariants for hosts whose `--join` is only half right (st-21 to st-24).
 //!
 //! Such a host may start a second cluster. [`GivesWay`] demands that it never acts while its own
-//! cluster can reach it, and [`JoinersGetIn`] that no further address keeps a joiner out. [`NamesTheDanger`]
-//! demands a warning from each member that could start one after a restart, and from no other.
+//! cluster can reach it, and neither do the voters that share its list and can reach it. [`JoinersGetIn`] demands
+//! that no further address keeps a joiner out. [`NamesTheDanger`] demands
+//! a warning from each member that could start one after a restart, and from no other.
 //! T is the member timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,8 +56,12 @@ impl Observer for GivesWay {
             return Ok(());
         }
         let voters = view.voters_by_seat().flatten().filter_map(|voter| look.process_of(&voter.id));
-        let founders = voters.map(|index| &look.processes[index]).filter(|it| !has_stored_list(it));
-        for founder in founders {
+        let voters = Vec::from_iter(voters.map(|index| &look.processes[index]));
+        let is_heard =
+            |absent: &Process| voters.iter().any(|it| could_reach(look, [it, absent], founded_at).is_ok());
+        let absent =
+            look.processes.iter().filter(|it| look.is_present(it) && stays_out_of(it, view) && is_heard(it));
+        for founder in voters.iter().copied().chain(absent).filter(|it| !has_stored_list(it)) {
             for (index, member) in look.processes.iter().enumerate() {
                 let Some(other) = member.view().filter(|it| it.cluster() != view.cluster()) else { continue };
                 if look.truth.lineages.is_neighbour(other) != founder.is_neighbour {
@@ -69,7 +74,7 @@ impl Observer for GivesWay {
                 if self.tally.admit(could_reach(look, [member, founder], founded_at)).is_some() {
                     let (founder, member, seeds) = (founder.host, member.host, other.seeds());
                     return Err(format!(
-                        "m{founder} acts in a new cluster, and m{member} in that of {seeds}"
+                        "a new cluster of m{founder}'s list acts, and so does m{member} in that of {seeds}"
                     ));
                 }
             }
@@ -77,6 +82,14 @@ impl Observer for GivesWay {
         self.tally.check();
         Ok(())
     }
+}
+
+/// Whether the process is in no cluster, although its `--join` is the list of `view`, and names it.
+fn stays_out_of(process: &Process, view: &View) -> bool {
+    let join = &process.engine.setup().config.seeds;
+    process.node().view_in_place().is_none()
+        && join.has_names_of(view.seeds())
+        && names_host(join, process.host)
 }
 
 /// Whether `member` of `view` is a voter that polls `founder` as another one.

@@ -4,9 +4,11 @@
 //! Hosts have a state directory or not, and a few start while they are cut off. A wrong setting often
 //! does its harm later, so it stays in place while several hosts restart, mostly behind a cut. On some
 //! days, a [neighbouring cluster](neighbours) takes over a host, or two new hosts share a list with one voter.
+//! On others, the voters move, and the operator later [rolls that back](rollback).
 //! `run/settings.rs` judges the outcome. T is the member timeout.
 
 mod neighbours;
+mod rollback;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,7 +77,10 @@ pub(super) fn settings(seed: u64) -> Scenario {
     if !has_neighbour && Rng::with_seed(seed ^ 0x6772_6f77_0000_0000).u32(..5) == 0 {
         end = add_two_hosts(&mut site, end);
     }
-    if !has_neighbour || site.rng.u32(..4) == 0 {
+    let rolls_back = !has_neighbour && Rng::with_seed(seed ^ 0x6261_636b_0000_0000).u32(..4) == 0;
+    if rolls_back {
+        end = rollback::move_and_return(&mut site, end);
+    } else if !has_neighbour || site.rng.u32(..4) == 0 {
         end = roll_out(&mut site, end);
         if site.rng.u32(..3) == 0 {
             end = roll_out(&mut site, end + t * 3);

@@ -1,4 +1,4 @@
-//! A host's default directory, in which a process without a state directory keeps its state (st-27).
+//! A host's default directories, in which processes without a state directory keep their state (st-27).
 //!
 //! Nothing waits for these writes, and no promise rests on them. So they take no time here, and the
 //! invariants about disks don't see them.
@@ -6,24 +6,36 @@
 use gms_core::engine::{Setup, Snapshot};
 use gms_core::seeds::SeedList;
 
-/// The files of the last process that has used the directory.
-#[derive(Debug, Default)]
+/// The files of the processes with one name and `--join`.
+#[derive(Debug)]
 pub(super) struct DefaultDir {
-    /// That process's name and `--join`. Others get a directory of their own.
-    key: Option<(Option<String>, SeedList)>,
+    name: Option<String>,
+    join: SeedList,
     pub(super) seeds: Option<SeedList>,
     pub(super) snapshot: Option<Snapshot>,
 }
 
-impl DefaultDir {
+/// Nothing deletes an old directory, so a process whose `--join` is rolled back finds it again.
+#[derive(Debug, Default)]
+pub(super) struct DefaultDirs(Vec<DefaultDir>);
+
+impl DefaultDirs {
+    /// Returns the directory of a process with these settings, and creates it if it is missing.
+    pub(super) fn of(&mut self, setup: &Setup) -> &mut DefaultDir {
+        let (name, join) = (&setup.name, &setup.config.seeds);
+        let found = self.0.iter().position(|dir| dir.name == *name && dir.join == *join);
+        let index = found.unwrap_or(self.0.len());
+        if found.is_none() {
+            self.0.push(DefaultDir { name: name.clone(), join: join.clone(), seeds: None, snapshot: None });
+        }
+        &mut self.0[index]
+    }
+
     /// Gives a starting process what it finds.
     pub(super) fn open(&mut self, setup: &mut Setup) {
-        let key = Some((setup.name.clone(), setup.config.seeds.clone()));
-        if key != self.key {
-            *self = Self { key, ..Self::default() };
-        }
+        let dir = self.of(setup);
         setup.has_default_dir = true;
-        setup.stored_seeds.clone_from(&self.seeds);
-        setup.stored_snapshot.clone_from(&self.snapshot);
+        setup.stored_seeds.clone_from(&dir.seeds);
+        setup.stored_snapshot.clone_from(&dir.snapshot);
     }
 }

@@ -22,7 +22,7 @@ use crate::process::{Process, Running, by_address, seed_list, setup};
 use crate::scenario::{Fault, Moment};
 use crate::truth::Phase;
 
-use super::default_dir::DefaultDir;
+use super::default_dir::{DefaultDir, DefaultDirs};
 use super::{Item, World};
 
 /// The wait after a write has failed, as in the runtime.
@@ -43,8 +43,8 @@ pub(super) struct Installation {
     /// The seed list that is being written. `stored` is the one on disk.
     writing: Option<SeedList>,
     pub(super) stored: Option<SeedList>,
-    /// `None` if the default directory does not outlast a process.
-    default_dir: Option<DefaultDir>,
+    /// `None` if no default directory outlasts a process.
+    default_dirs: Option<DefaultDirs>,
     pub(super) wants_durable: bool,
     /// The `--join` flag of a host with a state directory. It stays as it was at the first start,
     /// until the run's healing phase updates it.
@@ -60,7 +60,7 @@ impl World {
     pub(super) fn install(&mut self, fault: &Fault) -> bool {
         match *fault {
             Fault::StateDir { host, sync } => self.installation(host).sync = Some(sync),
-            Fault::DefaultDir { host } => _ = self.installation(host).default_dir.get_or_insert_default(),
+            Fault::DefaultDir { host } => _ = self.installation(host).default_dirs.get_or_insert_default(),
             Fault::FullDisk { host, on: true } => _ = self.truth.disks.full.insert(host),
             Fault::BrokenDisk { host, on: true } => {
                 self.truth.disks.full.insert(host);
@@ -78,7 +78,10 @@ impl World {
             Fault::LoseStateDir { host } => {
                 self.installation(host).stored = None;
                 self.installation(host).seat = None;
-                self.installation(host).default_dir.iter_mut().for_each(|dir| *dir = DefaultDir::default());
+                self.installation(host)
+                    .default_dirs
+                    .iter_mut()
+                    .for_each(|dirs| *dirs = DefaultDirs::default());
                 if self.resident(host).is_none() {
                     self.truth.disks.drop_writes(host);
                 }
@@ -141,7 +144,8 @@ impl World {
         if !process.engine.setup().has_default_dir {
             return None;
         }
-        self.installations.get_mut(&process.host)?.default_dir.as_mut()
+        let dirs = self.installations.get_mut(&process.host)?.default_dirs.as_mut()?;
+        Some(dirs.of(process.engine.setup()))
     }
 
     fn plan_sync(&mut self, process: usize, pause: Duration) {
@@ -282,9 +286,10 @@ impl World {
             || setup.replica.is_some()
             || by_address(&setup.config.seeds).has_names_of(&self.truth.seeds);
         setup.config.allows_few_voters = is_meant && setup.config.seeds.len() < 3;
-        let default_dir = self.installations.get_mut(&host).and_then(|it| it.default_dir.as_mut());
-        if let Some(dir) = default_dir.filter(|_| !setup.stores_seeds && setup.replica.is_none()) {
-            dir.open(&mut setup);
+        let default_dirs = self.installations.get_mut(&host).and_then(|it| it.default_dirs.as_mut());
+        let needs_one = !setup.stores_seeds && setup.replica.is_none();
+        if needs_one && let Some(dirs) = default_dirs {
+            dirs.open(&mut setup);
         }
         let mut process = Process::start(self.now, setup, clock, &mut self.rng);
         process.is_neighbour = is_neighbour;
