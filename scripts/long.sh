@@ -445,6 +445,7 @@ models() {
     fi
     step 10m "models: founding among replicas" scripts/models/founding.sh
     step 10m "models: a first start beside an old cluster" scripts/models/first_start.sh
+    step 10m "models: the leases of a first start" scripts/models/first_leases.sh
     compile --profile sweep -p gms-core --features planted --lib
     test_step 20m "models: in full" gms-core/gms_core GMS_MODEL=full -- \
         membership::models --include-ignored --test-threads 1

@@ -42,7 +42,7 @@ use crate::message::{CheckAnswer, FrameBody, Installation};
 use crate::roles::Turns;
 use crate::seeds::SeedProgress;
 use crate::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName};
-use crate::snapshot::{InheritedSnapshot, Snapshot};
+use crate::snapshot::{InheritedSnapshot, Snapshot, SnapshotStage};
 use crate::time::timer::WakeReason;
 use crate::time::{Timestamp, WallClock};
 use crate::view::View;
@@ -275,9 +275,9 @@ impl Node {
         member.build_snapshot(false)
     }
 
-    /// Whether the member has had a lease, and whether its snapshot has this cluster's schedules.
-    pub(crate) fn snapshot_stage(&self) -> (bool, bool) {
-        let Phase::InView(member) = &self.phase else { return (false, false) };
+    /// What the next snapshot depends on, apart from the view.
+    pub(crate) fn snapshot_stage(&self) -> SnapshotStage {
+        let Phase::InView(member) = &self.phase else { return SnapshotStage::default() };
         member.inherited.stage()
     }
 

@@ -135,6 +135,10 @@ faults! {
     GuestsKeepDeadLists,
     /// st-22: a process does not ask back when another cluster polls it.
     CallersAreIgnored,
+    /// st-25: a majority founds a cluster, although another voter stays out for a working one.
+    StayingOutStopsNobody,
+    /// st-7: a founder stores the length of its cluster's leases only once it has one itself.
+    LeasesAreStoredLate,
     /// st-22: a voter rejoins at once the new cluster that it has given up for a rival.
     RivalsAreForgottenOnJoining,
     /// st-24: a guest votes, although its `--join` has three or more entries and is distant.

@@ -270,8 +270,18 @@ pub(crate) struct InheritedSnapshot {
     pub(crate) has_acted: bool,
     /// Whether this cluster's schedules have taken the place of the inherited ones.
     pub(crate) is_outdated: bool,
+    /// Whether this cluster would still give no lease if the member stopped.
+    pub(crate) is_provisional: bool,
     /// The newest epoch that a majority is known to have stored.
     established_epoch: Option<u64>,
+}
+
+/// The flags of an [`InheritedSnapshot`] that affect the next snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct SnapshotStage {
+    has_acted: bool,
+    pub(crate) is_outdated: bool,
+    is_provisional: bool,
 }
 
 impl InheritedSnapshot {
@@ -288,8 +298,9 @@ impl InheritedSnapshot {
     }
 
     /// Returns the flags that affect the next snapshot, so that the caller can detect a change.
-    pub(crate) const fn stage(&self) -> (bool, bool) {
-        (self.has_acted, self.is_outdated)
+    pub(crate) const fn stage(&self) -> SnapshotStage {
+        let Self { has_acted, is_outdated, is_provisional, .. } = *self;
+        SnapshotStage { has_acted, is_outdated, is_provisional }
     }
 
     /// Returns the snapshot of `me`, which has installed `view` and may have voted for the next.
@@ -312,6 +323,8 @@ impl InheritedSnapshot {
         // Until this member gets a lease, the previous cluster's leases may still be running.
         let still_binding = if self.has_acted { None } else { inherited };
         let older_grace = still_binding.map_or_default(|snapshot| snapshot.startup_grace);
+        //= docs/protocol.md#st-7
+        let own_grace = if self.is_provisional { Duration::ZERO } else { view.timing().removal_silence() };
         let mut own = is_own.then(|| Schedules::of(newest, me, view, vote.map(|(_, ballot)| ballot)));
         // The next cluster may start below a lift that few voters have stored. Its schedules must outrank these.
         //= docs/protocol.md#rp-24
@@ -324,7 +337,7 @@ impl InheritedSnapshot {
         let mut snapshot = Snapshot {
             token: view.token(),
             timing: view.timing().clone(),
-            startup_grace: view.timing().removal_silence().max(older_grace),
+            startup_grace: own_grace.max(older_grace),
             // Until the grace period is over, members of an older version may still return.
             wire: still_binding
                 .map_or_else(|| view.wire_version(), |snapshot| snapshot.wire.min(view.wire_version())),

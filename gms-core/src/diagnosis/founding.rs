@@ -1,6 +1,9 @@
-//! Words what a new list of voters waits for. The log, status, the doctor and `gms config check` share them.
+//! Words what the founders of a cluster wait for. The log, status, the doctor and `gms config check` share them.
 
-use super::Advice;
+use crate::seeds::{SeedList, SeedName};
+
+use super::addresses::{named, open_port};
+use super::{Advice, CHANGE_VOTERS};
 
 /// Says that a new `--join` with this many entries founds no cluster, and what to do.
 pub(crate) fn few_voters(entries: usize) -> Advice {
@@ -19,4 +22,57 @@ pub(crate) fn few_voters(entries: usize) -> Advice {
 /// Adds to the `step` for missing voters what to do if one of them stays away.
 pub fn first_start_step(step: &str) -> String {
     format!("{step}; if one is gone for good, list another in --join on all, or see gms recover --help")
+}
+
+/// Says that these voters stay out for a working cluster, which this process can't see itself.
+pub(crate) fn voters_stay_out(voters: &[&SeedName]) -> Advice {
+    Advice::new(
+        format!(
+            "a working cluster with other voters keeps {} out, so this list would run jobs twice",
+            named(voters)
+        ),
+        format!("restart this member with the --join that gms status names there; {CHANGE_VOTERS}"),
+    )
+}
+
+/// Says that the `voters` of a cluster with the list `theirs` still run, although it has no majority.
+pub(crate) fn old_voters_run(voters: &[&SeedName], own: &SeedList, theirs: &SeedList) -> Advice {
+    Advice::new(
+        format!("a cluster with other voters still runs at {}, and may get its majority back", named(voters)),
+        format!(
+            "if that cluster is retired, stop gms there or restart it with `--join {own}`; if not, restart this member \
+             with `--join {theirs}`"
+        ),
+    )
+}
+
+/// Says that these processes have shown another cluster, and then fallen silent.
+pub(crate) fn rivals_are_silent(rivals: &[&SeedName]) -> Advice {
+    Advice::new(
+        format!(
+            "the last answer from {} showed a cluster with other voters, which may go on behind a cut",
+            named(rivals)
+        ),
+        "repair the network, or start those hosts; only if that cluster is off for good, restart this member",
+    )
+}
+
+/// Says that these entries of a new list answer, but don't take their seats.
+pub(crate) fn voters_lack_seats(voters: &[&SeedName]) -> Advice {
+    Advice::new(
+        format!("a first start needs all voters, but no vote comes from {}", named(voters)),
+        "see gms status there",
+    )
+}
+
+/// Says that these voters of a new list answer this one, but miss another.
+pub(crate) fn voters_are_parted(voters: &[&SeedName]) -> Advice {
+    let port = voters.first().map_or_default(|it| it.host_and_port().1);
+    Advice::new(
+        format!(
+            "a first start needs all voters to reach each other, and some are out of reach for {}",
+            named(voters)
+        ),
+        format!("{} between those hosts; gms status there names the voter that is missed", open_port(port)),
+    )
 }

@@ -14,15 +14,14 @@ use std::sync::Arc;
 use crate::model::roles::job::Entry;
 use crate::model::token::Token;
 use crate::node::Node;
-use crate::snapshot::{Schedules, Snapshot, TOKEN_HEADROOM};
+use crate::snapshot::{Schedules, Snapshot, SnapshotStage, TOKEN_HEADROOM};
 use crate::view::View;
 
 /// Tracks the snapshot writes since the member last joined.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotStore {
-    /// The view and the result of [`Node::snapshot_stage`] at the last poll. The two flags say
-    /// whether the member has had a lease, and whether its snapshot has this cluster's schedules.
-    seen: Option<(Arc<View>, (bool, bool))>,
+    /// The view and the result of [`Node::snapshot_stage`] at the last poll.
+    seen: Option<(Arc<View>, SnapshotStage)>,
     /// The snapshot last requested for a view.
     wanted: Option<Snapshot>,
     /// The token since which every requested write has held this cluster's schedules.
@@ -75,7 +74,8 @@ impl SnapshotStore {
         }
         let snapshot = node.current_snapshot()?.for_disk(node.me());
         // A spare replica stores them too, but no run waits for its disk.
-        let has_schedules = stage.1 && snapshot.schedules.as_ref().is_some_and(Schedules::is_from_seat);
+        let has_schedules =
+            stage.is_outdated && snapshot.schedules.as_ref().is_some_and(Schedules::is_from_seat);
         // Scheduled runs may wait for the first write with this cluster's schedules, and for each
         // later change to them.
         let is_awaited = has_schedules

@@ -17,11 +17,12 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::{Timing, TimingOverrides};
+use crate::diagnosis::{Advice, founding};
 use crate::io::outbox::Outbox;
 use crate::member::{ClusterId, Member, MemberId};
 use crate::message::{FrameBody, JoinRefusal};
 use crate::model::token::Token;
-use crate::seeds::quorum;
+use crate::seeds::{Founders, quorum};
 use crate::snapshot::Summary;
 use crate::time::Timestamp;
 use crate::view::{Founding, View};
@@ -137,13 +138,38 @@ impl Bootstrap {
         self.outdated =
             old.first().map(|it| JoinRefusal::WireVersion { joiner: it.member.wire, cluster: floor });
         self.refused = refused;
-        // A seed of 0.1.11 that knows a rival answers like any other, but sends no join request.
+        // A seed may answer as a free one, and yet send no join request.
         if !seeds.may_found_with(members.len()) {
             self.due = Some(self.next_request_at);
             return None;
         }
         let leases = free.iter().map(|o| o.info.lease_left);
         first_view(now, joiner, agreed, members, leases.max().unwrap_or_default(), rng)
+    }
+
+    /// Names the voters that a new list waits for, although all of them answer.
+    pub(super) fn explain_wait(&self, now: Timestamp, joiner: &Joiner) -> Option<Advice> {
+        let Joiner { seeds, timing, .. } = joiner;
+        let is_free =
+            |o: &Occupant<'_>| o.info.membership.is_none() && o.info.seeds.has_names_of(seeds.list());
+        let others = Vec::from_iter(seeds.occupants(now, timing).filter(is_free));
+        let are_all_up = seeds.own_seat().is_some() && others.len() + 1 == seeds.list().len();
+        if seeds.founders() != Founders::All || !are_all_up {
+            return None;
+        }
+        let name = |o: &Occupant<'_>| &seeds.list().names()[o.seat];
+        let seatless = Vec::from_iter(others.iter().filter(|o| o.info.seat.is_none()).map(name));
+        if !seatless.is_empty() {
+            return Some(founding::voters_lack_seats(&seatless));
+        }
+        // A voter sends join requests once it hears all others. They would have come within a few rounds.
+        let (since, _) = self.possible?;
+        let has_waited = now.since(since) >= timing.request_interval() * 4;
+        let is_parted = |o: &&Occupant<'_>| {
+            self.companion(o.info.sender).is_none() && seeds.responds_on_both(now, timing, o)
+        };
+        let parted = Vec::from_iter(others.iter().filter(is_parted).map(name));
+        (has_waited && !parted.is_empty()).then(|| founding::voters_are_parted(&parted))
     }
 
     fn companion(&self, id: MemberId) -> Option<&Companion> {

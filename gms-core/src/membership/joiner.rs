@@ -38,11 +38,12 @@ impl Joiner {
 
     /// Builds the response to a discovery request. It names no cluster.
     pub(crate) fn describe(&self, now: Timestamp, asked: Asked) -> ClusterInfo {
+        let info = self.seeds.describe(asked, None);
         ClusterInfo {
             token: self.past.token.max(self.seeds.largest_token()),
             unix_us: self.clock.unix_us(now),
-            lease_left: self.past.leases_end.since(now),
-            ..self.seeds.describe(asked, None)
+            lease_left: info.lease_left.max(self.past.leases_end.since(now)),
+            ..info
         }
     }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::{Config, TimingOverrides};
+use crate::diagnosis::Clues;
 use crate::event::{Event, JoinFailure, Search, SeedAnswer};
 use crate::io::outbox::Outbox;
 use crate::io::{FrameToken, SendFailure};
@@ -421,6 +422,15 @@ impl Joining {
             Some(found) if self.joiner.seeds.list().has_personal_seat() => found.clone(),
             _ => Search::Seeds(self.joiner.seeds.responses(now)),
         }
+    }
+
+    /// Returns what this process knows about why it is in no cluster.
+    pub(crate) fn clues(&self, now: Timestamp) -> Clues {
+        let Joiner { me, seeds, .. } = &self.joiner;
+        let mut clues = seeds.clues(now, me);
+        clues.founders = Some(seeds.founders());
+        clues.lists = clues.lists.or_else(|| self.bootstrap.explain_wait(now, &self.joiner));
+        clues
     }
 
     pub(crate) fn adopt(&mut self, now: Timestamp, list: &SeedList) {

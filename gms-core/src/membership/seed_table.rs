@@ -26,7 +26,7 @@ mod stance;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::config::{MEMBER_TIMEOUT_MAX, Timing};
+use crate::config::Timing;
 use crate::event::SeedAnswer;
 use crate::io::{Misfit, SendFailure};
 use crate::member::{ClusterId, Member, MemberId, canonical};
@@ -314,7 +314,11 @@ impl SeedTable {
             return;
         }
         let is_distant = is_ours && !is_near;
-        let is_rival = is_distant && self.stance(info) != Stance::Ignore;
+        let is_rival = if is_distant {
+            self.stance(info) != Stance::Ignore
+        } else {
+            is_ours && self.stops_founding(info)
+        };
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         // Another replica may have this address by now, and it inherits nothing.
@@ -419,8 +423,8 @@ impl SeedTable {
         })
     }
 
-    /// Whether a seed, an outsider or a caller is in a cluster with this name and other seeds. A new
-    /// cluster would run each job a second time.
+    /// Whether a seed, an outsider or a caller is in a cluster with this name and other seeds, or a seed
+    /// stays out for one. A new cluster would run each job a second time.
     //= docs/protocol.md#st-5
     pub(crate) fn has_rival(&self) -> bool {
         self.polled().any(|seed| seed.is_rival)
@@ -544,11 +548,13 @@ impl SeedTable {
         (seed.is_reported && !was_notified).then(|| (seed.name.clone(), seed.answer.clone()))
     }
 
-    /// Builds our discovery response. The caller fills in the token, the clock and the lease.
+    /// Builds our discovery response. The caller fills in the token, the clock and its own past's leases.
     pub(crate) fn describe(&self, asked: Asked, membership: Option<Membership>) -> ClusterInfo {
-        // Its peers must not offer themselves to a founder of 0.1.11, which needs only a majority.
-        let stays_out = membership.is_none() && self.has_rival() && self.is_list_new();
+        let is_free = membership.is_none();
+        // Without the seat, its peers don't offer themselves to a founder.
+        let stays_out = is_free && self.own_rivals().next().is_some();
         let seat = if stays_out { None } else { self.own_seat() };
+        let lease_left = if is_free { self.leases_of_rivals() } else { Duration::ZERO };
         ClusterInfo {
             cluster_name: self.cluster_name.clone(),
             sender: self.me,
@@ -557,7 +563,7 @@ impl SeedTable {
             seeds: self.list.clone(),
             token: Token::NONE,
             unix_us: 0,
-            lease_left: Duration::ZERO,
+            lease_left,
             membership,
         }
     }
@@ -598,7 +604,7 @@ pub(super) const fn answer_of(info: &ClusterInfo) -> SeedAnswer {
 
 /// Rejects absurd values, which could keep a cluster from ever bootstrapping or acting.
 pub(super) fn is_plausible(info: &ClusterInfo) -> bool {
-    info.seeds.is_plausible() && info.token <= Token::MAX && info.lease_left <= MEMBER_TIMEOUT_MAX * 2
+    info.seeds.is_plausible() && info.token <= Token::MAX && info.lease_left <= ClusterInfo::LEASE_LEFT_MAX
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::MEMBER_TIMEOUT_MAX;
 use crate::evidence::{Finding, Reason};
 use crate::member::{ClusterId, Endpoint, MemberId};
 use crate::model::token::Token;
@@ -74,13 +75,23 @@ pub struct ClusterInfo {
     pub token: Token,
     /// The sender's wall clock, in microseconds since 1970.
     pub unix_us: u64,
-    /// How long members of the sender's previous cluster may still hold a lease.
+    /// How long members of the sender's previous cluster may still hold a lease. A sender that
+    /// [stays out](Self::stays_out) for a working cluster knows no end to that, and gives the maximum.
     pub lease_left: Duration,
     /// The sender's cluster, if it is in one.
     pub membership: Option<Membership>,
 }
 
 impl ClusterInfo {
+    /// The largest `lease_left` that peers accept. A cluster that has ended leaves far less.
+    pub(crate) const LEASE_LEFT_MAX: Duration = MEMBER_TIMEOUT_MAX.saturating_mul(2);
+
+    /// Whether the sender would be a voter of its list, but waits for a working cluster with other voters.
+    //= docs/protocol.md#st-25
+    pub fn stays_out(&self) -> bool {
+        self.lease_left == Self::LEASE_LEFT_MAX
+    }
+
     /// Returns the name of the sender's seat.
     pub(crate) fn seat_name(&self) -> Option<&crate::seeds::SeedName> {
         self.seeds.names().get(usize::from(self.seat?))

@@ -47,7 +47,7 @@ use crate::membership::replicas::voters::Voters;
 use crate::membership::requests::{OpenRequests, OwnRequests};
 use crate::membership::seed_table::SeedTable;
 use crate::membership::shedding::Shedding;
-use crate::membership::trial::Trial;
+use crate::membership::trial::{self, Trial};
 use crate::membership::view_transfer::ViewTransfer;
 use crate::membership::{abandon, removal_votes, succession};
 use crate::message::{Ack, Flags};
@@ -111,6 +111,8 @@ pub(super) struct InView {
     clock_poll: ClockPoll,
     /// Set if this process has founded its cluster with a new list.
     trial: Option<Trial>,
+    /// If this incarnation ends before then, its cluster gives no lease.
+    provisional_until: Timestamp,
     views: ViewTransfer,
 
     // State that outlives the view.
@@ -139,7 +141,8 @@ impl InView {
         let Joiner { me, mut past, clock, mut seeds, .. } = joiner;
         seeds.withholds_seat = false;
         seeds.had_new_list = seeds.is_list_new();
-        let trial = Trial::of(&first.view, &seeds);
+        let trial = Trial::of(now, &first.view, &seeds);
+        let provisional_until = now + trial::provisional_for(&first.view, first.grace_period, &me.id, &seeds);
         if me.stores_seeds() {
             past.seeds = Some(seeds.list().clone());
         }
@@ -154,6 +157,7 @@ impl InView {
             catch_up: CatchUp::default(),
             clock_poll: ClockPoll::default(),
             trial,
+            provisional_until,
             own_requests: OwnRequests::default(),
             requests: OpenRequests::default(),
             leaving: Leaving::new(config.leave_timeout),
@@ -300,6 +304,9 @@ impl InView {
     //= docs/protocol.md#st-6
     pub(super) fn past(&self) -> Past {
         let mut past = self.past.after(self.facts.now, &self.facts.view, self.facts.startup_grace_ends);
+        if self.is_provisional() {
+            past.leases_end = self.past.leases_end;
+        }
         // A list has worked only if its cluster has given leases.
         //= docs/protocol.md#st-25
         let is_recovered = past.seeds.as_ref().is_some_and(|list| list.is_recovered());
@@ -312,6 +319,10 @@ impl InView {
         }
         // Keep the largest known fencing token, so that the next cluster's tokens start above it.
         Past { token: past.token.max(self.seeds.largest_token()), ..past }
+    }
+
+    fn is_provisional(&self) -> bool {
+        self.facts.now < self.provisional_until
     }
 
     /// Recomputes contact with the majority, and the lease.
@@ -329,7 +340,7 @@ impl InView {
     fn consider_abandoning_view(&mut self) {
         let alone_for = self.quorum_state.alone_for(self.facts.now);
         let reason = abandon::reason(&self.facts, &self.seeds, self.has_joined(), alone_for);
-        let has_failed = self.trial.as_ref().is_some_and(|trial| trial.has_failed(&self.facts, &self.seeds));
+        let has_failed = self.trial.as_mut().is_some_and(|trial| trial.has_failed(&self.facts, &self.seeds));
         let reason = reason.or_else(|| has_failed.then_some(ExclusionCause::MajorityElsewhere));
         if let Some(cause) = reason {
             self.end.get_or_insert_with(|| MembershipEnd::Excluded(self.facts.view.id(), cause));

@@ -23,17 +23,14 @@ impl Node {
             lossy: lossy.map(|it| facts.view.name_of(&it.id())).collect(),
             departed: member.departed_voters(),
             clues,
-            advertise_hint: None,
+            ..PeerReport::default()
         }
     }
 
     /// Returns what this process knows about why it is in no cluster.
     fn clues(&self) -> Clues {
         match &self.phase {
-            Phase::Joining(joining) => {
-                let seeds = &joining.joiner.seeds;
-                Clues { founders: Some(seeds.founders()), ..seeds.clues(self.now, self.me()) }
-            }
+            Phase::Joining(joining) => joining.clues(self.now),
             Phase::InView(member) if !member.has_joined() => member.seeds.clues(self.now, self.me()),
             Phase::InView(_) | Phase::Stopped(..) => Clues::default(),
         }

@@ -25,6 +25,8 @@ const BAD_LOSS: f64 = 0.2;
 pub(crate) const BROKEN_LINK_LOSS: f64 = 0.4;
 /// How long a failed member that has not come back is a problem, in seconds. Later, it counts as given up.
 pub const MISSED_FOR: u64 = 3600;
+/// A startup grace period up to this length needs no explanation.
+const USUAL_GRACE_PERIOD_MAX: Duration = Duration::from_secs(10);
 /// The note on listed addresses at which no replica answers.
 pub(crate) const JOIN_SILENT: &str = "join_silent";
 /// The note on a process that was started, but does not get into the cluster.
@@ -113,7 +115,22 @@ fn resting(view: &View) -> (String, String) {
             format!("{me} has joined, and waits for the voters to confirm that they hear it."),
             format!("gms wait; if this lasts, {}", check_ports("the voters", me)),
         ),
-        left => (format!("The cluster is new. Its members will be ready in {left} s."), "gms wait".into()),
+        left => {
+            let why = why_so_long(view);
+            (format!("The cluster is new{why}. Its members will be ready in {left} s."), "gms wait".into())
+        }
+    }
+}
+
+/// Returns the reason for a startup grace period, if that is longer than operators expect.
+fn why_so_long(view: &View) -> &'static str {
+    let left = Duration::from_millis(view.rest_left_ms);
+    if left > view.timing.member_timeout_ms.to_duration() * 3 / 2 {
+        ", and waits for the leases of an earlier one, which had a longer member timeout"
+    } else if left > USUAL_GRACE_PERIOD_MAX {
+        ", and waits longer than its member timeout, because an earlier one may still have leases"
+    } else {
+        ""
     }
 }
 

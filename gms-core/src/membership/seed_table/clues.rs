@@ -8,13 +8,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::diagnosis::lists::SeedLists;
-use crate::diagnosis::{Advice, Clues};
+use crate::diagnosis::{Advice, Clues, founding};
 use crate::event::SeedAnswer;
 use crate::member::Member;
 use crate::message::{ClusterInfo, JoinRefusal};
-use crate::seeds::SeedList;
+use crate::seeds::{SeedList, SeedName};
 use crate::time::Timestamp;
 
+use super::seed::Seed;
 use super::{Channel, KNOWN_FOR, SeedTable};
 
 /// How long answers must come only on streams. The first datagrams may get lost, or just be slower.
@@ -71,7 +72,9 @@ impl SeedTable {
         let lists = if me.replica().is_some() || has_other_cause {
             None
         } else {
-            self.recent_refusal(now).or_else(|| self.compare_lists(now, me))
+            self.recent_refusal(now)
+                .or_else(|| self.wait_for_rivals(now))
+                .or_else(|| self.compare_lists(now, me))
         };
         Clues { is_udp_blocked: self.channels_seen.is_udp_blocked(now), lists, founders: None }
     }
@@ -80,6 +83,26 @@ impl SeedTable {
         let voter = self.refused_voter.as_ref().filter(|it| now.since(it.at) <= KNOWN_FOR)?;
         let what = format!("this member has refused the voter at {}", voter.address);
         Some(Advice { what, next: voter.reason.to_string() })
+    }
+
+    /// Explains why a voter founds nothing, unless a working cluster answers. Its list then gives the step.
+    fn wait_for_rivals(&self, now: Timestamp) -> Option<Advice> {
+        let sees_cluster = self.recent_responses(now).iter().any(|(_, info)| info.is_working());
+        if sees_cluster || self.own_seat().is_none() {
+            return None;
+        }
+        let rivals = self.polled().filter(|seed| seed.is_rival);
+        let (recent, silent): (Vec<_>, Vec<_>) =
+            rivals.partition(|it| now.since(it.responded_at) <= KNOWN_FOR);
+        let (old_voters, staying_out): (Vec<_>, Vec<_>) =
+            recent.into_iter().partition(|it| it.distant.is_some());
+        if !staying_out.is_empty() {
+            return Some(founding::voters_stay_out(&names(&staying_out)));
+        }
+        if let Some(heard) = old_voters.iter().find_map(|seed| seed.distant.as_deref()) {
+            return Some(founding::old_voters_run(&names(&old_voters), &self.list, &heard.info.seeds));
+        }
+        (!silent.is_empty()).then(|| founding::rivals_are_silent(&names(&silent)))
     }
 
     fn compare_lists(&self, now: Timestamp, me: &Member) -> Option<Advice> {
@@ -112,6 +135,10 @@ impl SeedTable {
     }
 }
 
+fn names<'a>(seeds: &[&'a Seed]) -> Vec<&'a SeedName> {
+    seeds.iter().map(|seed| &seed.name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,7 +169,7 @@ mod tests {
         let distant = ClusterInfo { seeds: seeds_of(5), ..in_cluster(2, CLUSTER, 2, 7) };
         table.hear(at(1_000), &answer(distant, 2, 1_000));
         assert!(step(&table, 6_000).unwrap().contains(&format!("`--join {}`", seeds_of(5))));
-        assert_eq!(step(&table, 6_001), None);
+        assert!(step(&table, 6_001).unwrap().ends_with("off for good, restart this member"));
     }
 
     #[test]

@@ -2,12 +2,18 @@
 //!
 //! A list has worked once a cluster with it has given leases. A process that knows this keeps
 //! the list's stamp, in memory or on disk, and shows it to the other seeds.
+//!
+//! A list that has worked may have been retired since, and a majority of it may know nothing of that. But a
+//! voter that the present cluster still polls does know. It stays out, and tells the others, who then wait too.
+
+use std::time::Duration;
 
 use crate::event::Warning;
 use crate::message::ClusterInfo;
 use crate::seeds::founders::{ENTRIES_MIN, Founders};
 
 use super::SeedTable;
+use super::polling::seat_of;
 
 impl SeedTable {
     /// Whether neither this process nor a free seed knows that the list has worked.
@@ -38,6 +44,29 @@ impl SeedTable {
     /// Whether this many seeds, this process included, may found a cluster.
     pub(crate) fn may_found_with(&self, count: usize) -> bool {
         self.founders().are(count, self.list.len())
+    }
+
+    /// Returns the last responses of the rivals that are in another cluster themselves.
+    pub(super) fn own_rivals(&self) -> impl Iterator<Item = &ClusterInfo> {
+        let rivals = self.polled().filter(|seed| seed.is_rival);
+        rivals.filter_map(|seed| seed.distant.as_deref()).map(|heard| &heard.info)
+    }
+
+    /// Returns the `lease_left` by which a free voter says that it stays out for a working cluster.
+    //= docs/protocol.md#st-25
+    pub(super) fn leases_of_rivals(&self) -> Duration {
+        planted!(StayingOutStopsNobody => return Duration::ZERO);
+        // If a voter passed on what another has told it, the two would keep each other out for ever.
+        let has_seen_one = self.own_rivals().any(ClusterInfo::is_working);
+        if has_seen_one && self.own_seat().is_some() { ClusterInfo::LEASE_LEFT_MAX } else { Duration::ZERO }
+    }
+
+    /// Whether a response is from a voter of our list that stays out for a working cluster.
+    //= docs/protocol.md#st-25
+    pub(super) fn stops_founding(&self, info: &ClusterInfo) -> bool {
+        let is_listed = seat_of(info.asked) < self.seeds.len();
+        // With a distant list, it may stay out for our own cluster.
+        info.stays_out() && is_listed && info.seeds.is_near(&self.list)
     }
 
     /// Returns a warning if this member is one of one or two voters, which could not found their cluster again.

@@ -68,15 +68,15 @@ pub(super) struct Seed {
     pub(super) departed: Option<(MemberId, Timestamp)>,
     /// The last response, if it came from a compatible process.
     pub(super) heard: Option<Heard>,
-    /// The last response, if it has our cluster's name and a distant list. Only advice uses it.
+    /// The last response, if it has our cluster's name and a distant list.
     pub(super) distant: Option<Box<Heard>>,
     pub(super) responded: LastResponses,
     /// The process that has responded only on streams, and since when.
     pub(super) only_on_streams: Option<(MemberId, Timestamp)>,
     /// The last configuration mismatch seen in its datagrams. Its streams may work regardless.
     pub(super) mismatch: Option<(Timestamp, Misfit)>,
-    /// Whether it last responded from a working cluster with our name but other seeds. Silence
-    /// does not clear this, because that cluster may continue behind a partition.
+    /// Whether it last responded from a cluster with our name but other seeds, or stayed out for one.
+    /// Silence does not clear this, because that cluster may continue behind a partition.
     pub(super) is_rival: bool,
     /// Whether this is a caller that has never asked this process as one of its voters.
     pub(super) is_stranger: bool,

@@ -39,7 +39,7 @@ enum QuestionSource {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Condition {
     Working,
-    /// It has several voters, and works again once a majority is back.
+    /// It has several voters, and works again once a majority is back. The responder is one of them.
     Broken,
     /// The responder is in none, or can't speak for it.
     Unknown,
@@ -132,8 +132,10 @@ fn condition(source: QuestionSource, info: &ClusterInfo) -> Condition {
     if info.is_working() {
         return Condition::Working;
     }
-    let has_had_cluster = info.membership.is_some() || (has_seat && info.seeds.is_decided());
-    if has_had_cluster && !has_sole_voter { Condition::Broken } else { Condition::Unknown }
+    // A member without a vote brings no majority back, however long it runs.
+    let is_voter = has_seat || info.stays_out();
+    let has_had_cluster = info.membership.is_some() || info.seeds.is_decided();
+    if is_voter && has_had_cluster && !has_sole_voter { Condition::Broken } else { Condition::Unknown }
 }
 
 #[cfg(test)]

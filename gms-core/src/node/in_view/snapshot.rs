@@ -38,6 +38,7 @@ impl InView {
     pub(super) fn update_snapshots(&mut self) {
         let view = &self.facts.view;
         self.inherited.follow(view, self.lease().is_some(), self.roles.restorer.is_restoring());
+        self.inherited.is_provisional = self.is_provisional();
         let is_offered =
             || Summary::of(self.own_requests.record(&self.facts)).is_some_and(|it| it.has_schedules);
         if self.inherited.is_outdated && view.terms().is_none() && is_offered() {

@@ -257,6 +257,7 @@ pub(crate) static CASES: &[Case] = &[
     // A half-right `--join` founds a second cluster.
     case(&[ShortListsFound], SETTINGS, 60, ONE_ACTS),
     case(&[MajoritiesFoundNewLists], SETTINGS, 200, ONE_ACTS),
+    case(&[StayingOutStopsNobody], SETTINGS, 400, "no host acts alone"),
     // Replicas, whose cluster chooses its own voters.
     case(&[AddressesAreSeats], replicas!("addresses-are-reused"), 4, ONE_ACTS),
     case(&[AnswersBeforeSync], replicas!("voters-cannot-store-the-call"), 4, ONE_ACTS),

@@ -290,6 +290,10 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
         let what = format!("answers, but its clock differs from this one by {seconds} s");
         return Finding::new(Grade::Warning, about, what, "synchronise the clocks, with chrony for example");
     }
+    if info.stays_out() {
+        let what = format!("answers over {protocols}, but stays out for a working cluster with other voters");
+        return problem(what, String::from("use the --join that gms status names on that host"));
+    }
     if seed.seat == Some(Seat::Vacant) && info.membership.is_none() {
         let what = format!("answers over {protocols}, but has not joined the running cluster");
         return Finding::new(Grade::Warning, about, what, "run gms doctor on that host");
