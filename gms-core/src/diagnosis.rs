@@ -15,7 +15,7 @@
 //! | part | recognises |
 //! | --- | --- |
 //! | `addresses` | a member on loopback, and a wrong port in `--join` |
-//! | `founding` | nothing: it words what a new list waits for |
+//! | `founding` | nothing: it words what founders wait for |
 //! | `mismatch` | the setting in which another process differs |
 //! | `lists` | which of two `--join` lists is right |
 //! | `outsider` | an advertised address behind NAT. That looks like a firewall, so its hint goes before a cause's step |
@@ -55,7 +55,7 @@ pub use lists::{CHANGE_VOTERS, SeedLists};
 pub use mismatch::Mismatch;
 #[cfg(feature = "runtime")]
 pub use outsider::{JoinReply, Outsider};
-pub use peer_report::PeerReport;
+pub use peer_report::{DefaultDirReport, PeerReport};
 
 /// What to do if `--join` does not resolve. DNS keeps "no such name" for a while, so that is usual at a start.
 pub const UNRESOLVED_ADVICE: &str = "wait, because DNS can take a minute; if this lasts, check the name, and that DNS lists replicas before they are ready";
@@ -101,7 +101,7 @@ pub struct OwnSettings {
 pub struct Clues {
     /// Whether all answers have come over TCP, although each question also goes out by UDP.
     pub is_udp_blocked: bool,
-    /// What follows from the other voters' lists, or from refusing one of them.
+    /// What follows from the other voters' lists and answers, or from refusing one of them.
     pub lists: Option<Advice>,
     /// Who must take part in founding a cluster with its list, if that is known.
     pub founders: Option<Founders>,
@@ -144,7 +144,7 @@ pub enum JoinCause {
     BlockedUdp(u16),
     /// The cluster has refused it.
     Refused(JoinRefusal),
-    /// The voters' lists differ, or it has refused another voter. The step depends on all lists, so it is kept as words.
+    /// The voters' lists differ, or one of them takes no part. The step depends on all answers, so it is kept as words.
     Lists(Advice),
     /// The process at this address has other settings, or a network that does not fit.
     Mismatch(SeedName, Mismatch),

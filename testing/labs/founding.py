@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -22,7 +23,7 @@ from replica_lab import T, spawn
 
 VOTERS = (1, 2, 3)
 THREE_VOTERS = "list the three voters"
-# The lab gives its members no home, and so no default directory.
+# The lab gives its members no default directory.
 WITH_HOME = "env XDG_STATE_HOME=/run/home-{} gms"
 
 
@@ -173,6 +174,102 @@ def lost_voter(site: Site) -> None:
     site.lab.owner()
 
 
+def rollback(first: Hosts, site: Site) -> None:
+    """The voters move. Later the old ones get their --join back, and their directories say that it has worked."""
+    site.gms, hosts, moved = WITH_HOME, (1, 2, 3, 4, 5), (3, 4, 5)
+    begin(site, hosts)
+    site.lab.holds("time for the disks", lambda: True, T)
+    site.lab.kill(*site.lab.live)
+    begin(site, hosts, moved)
+    site.lab.move_to(site.on(4))
+    site.stop(*VOTERS)
+    site.start(first, VOTERS)
+    site.lab.holds("one owner", lambda: True, T)
+    site.start([it for it in VOTERS if it not in first], VOTERS)
+    stay_out(site, *VOTERS)
+    site.wait_for_words("keeps 10.0.0.3:7790 out", (1, 2))
+    site.wait_for_words("--join 10.0.0.3", [3])
+    assert "stays out for a working cluster" in (report := doctor_of_first_host(site)), report
+    site.lab.kill(*map(site.on, VOTERS))
+    site.start(VOTERS, moved)
+    site.wait_for(hosts, moved)
+
+
+def stale_worker(site: Site) -> None:
+    """Two dead voters are replaced, and a worker keeps the old list."""
+    begin(site, (*VOTERS, 6))
+    site.lab.lose(site.on(1), site.on(2))
+    site.lab.kill(site.on(3))
+    begin(site, (3, 4, 5), (3, 4, 5))
+
+
+def dropped_voters(site: Site) -> None:
+    """Five voters shrink to three, while the dropped ones run. Status names them, and its step works."""
+    five = (1, 2, 3, 4, 5)
+    begin(site, five, five)
+    site.lab.kill(*map(site.on, VOTERS))
+    site.start(VOTERS, VOTERS)
+    stay_out(site, *VOTERS)
+    site.wait_for_words("if that cluster is retired, stop gms there", VOTERS)
+    site.lab.kill(site.on(4), site.on(5))
+    site.wait_for(VOTERS, VOTERS)
+
+
+def corrected_timeout(site: Site) -> None:
+    """A first start has a member timeout of minutes, which is corrected before any lease."""
+    site.gms, site.lab.timeout = WITH_HOME, 300
+    site.start(VOTERS, VOTERS)
+    site.wait_for_words("waits longer than its member timeout", VOTERS)
+    site.lab.holds("time for the disks", lambda: True, T)
+    site.lab.kill(*site.lab.live)
+    site.lab.timeout = T
+    begin(site)
+
+
+def parted_pair(site: Site) -> None:
+    """At a first start, a firewall parts two voters."""
+    rule = "add table ip f; add chain ip f in { type filter hook input priority 0; }; add rule ip f in"
+    site.lab.prepare(2, f"nft '{rule} ip saddr 10.0.0.3 drop'")
+    site.start(VOTERS, VOTERS)
+    site.wait_for_words("out of reach for 10.0.0.2:7790, 10.0.0.3:7790", [1])
+    site.lab.prepare(2, "nft delete table ip f")
+    site.wait_for(VOTERS, VOTERS)
+
+
+def account_home(variables: str, site: Site) -> None:
+    """Without a HOME of their own, two voters start again after a power cut."""
+    sh("""mkdir account foreign; chown 1 foreign
+        echo root:x:0:0::/run/account:/bin/sh >passwd; mount --bind passwd /etc/passwd""")
+    site.gms = f"env --unset=XDG_STATE_HOME {variables} gms"
+    begin(site)
+    until("stored lists", lambda: len(list(Path("account/.local/state/gms").glob("*/seeds"))) == 3)
+    assert "no state" not in site.status(1)
+    site.lab.kill(*site.lab.live)
+    site.start((1, 2), VOTERS)
+    site.lab.owner()
+
+
+def hung_home(site: Site) -> None:
+    """One voter's home never answers, like a hard NFS mount. It works, status names it, and SIGTERM ends it."""
+    with open("/dev/fuse", "r+b", buffering=0) as fuse:
+        options = f"fd={fuse.fileno()},rootmode=40000,user_id=0,group_id=0"
+        Path("hung").mkdir()
+        mount = ["mount", "--internal-only", "--no-mtab", "-t", "fuse", "-o", options, "hung", "hung"]
+        subprocess.run(mount, pass_fds=[fuse.fileno()], check=True)
+        site.gms = WITH_HOME
+        site.start((1, 2), VOTERS)
+        site.gms = "env --unset=XDG_STATE_HOME HOME=/run/hung gms"
+        site.start([3], VOTERS)
+        site.wait_for(VOTERS, VOTERS)
+        site.wait_for_words("voter h3 keeps no state", VOTERS)
+        assert site.is_healthy()
+        site.stop(3)
+        site.start([3], VOTERS)
+        # The signal comes while the start still waits for the disk.
+        time.sleep(2)
+        site.stop(3)
+
+
 def quickly(check: Callable[[Site], None], site: Site) -> None:
     site.lab.timeout = T
     check(site)
@@ -191,6 +288,15 @@ CHECKS: dict[str, Callable[[Site], None]] = {
     "shorter_timeout": shorter_timeout,
     "power_cut": power_cut,
     "lost_voter": lost_voter,
+    "rollback": partial(rollback, VOTERS),
+    "rollback_third_first": partial(rollback, (3,)),
+    "stale_worker": stale_worker,
+    "dropped_voters": dropped_voters,
+    "corrected_timeout": corrected_timeout,
+    "parted_pair": parted_pair,
+    "no_home": partial(account_home, ""),
+    "foreign_home": partial(account_home, "HOME=/run/foreign"),
+    "hung_home": hung_home,
 }
 SCENARIOS = {
     f"{name}-{transport}": (partial(quickly, check), transport)

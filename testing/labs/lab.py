@@ -52,6 +52,8 @@ def passes(name: str) -> bool:
     began, folder = time.monotonic(), tempfile.mkdtemp(prefix=f"gms-{name}-")
     variables = {it: os.environ[it] for it in PASSED_ON if it in os.environ}
     variables["PATH"] = f"/run/bin:{os.environ['PATH']}"
+    # Members must leave the user's default directory alone.
+    variables["XDG_STATE_HOME"] = "/dev/null"
     # The shell is process 1, and reaps the children of killed members.
     command = [*UNSHARE, "bash", "-c", '"$@" 2>&1; exit']
     # As under the nemesis, a compiler on the same machine must not starve the members.

@@ -7,6 +7,7 @@ mod authorities;
 mod candidates;
 mod certificates;
 mod damping;
+mod default_dir;
 mod events;
 mod health;
 mod jobs;

@@ -70,10 +70,29 @@ pub fn is_rotated(opened: &File, path: &Path) -> bool {
 
 fn open_pipe(path: &Path, open: fn(PathBuf) -> io::Result<File>, if_unused: &str) -> io::Result<File> {
     let path = path.to_owned();
-    let (sender, opened) = mpsc::channel();
-    // Opening a pipe can't be cancelled, so the thread stays until the process ends.
-    std::thread::Builder::new().spawn(move || sender.send(open(path)))?;
-    opened.recv_timeout(PIPE_TIMEOUT).map_err(|_| io::Error::new(ErrorKind::TimedOut, if_unused))?
+    unless_it_hangs(PIPE_TIMEOUT, if_unused, move || open(path))
+}
+
+/// Runs `work` on another thread, for calls that can't be cancelled, as on a pipe or a hard NFS mount. If they
+/// hang, that thread stays until the process ends.
+///
+/// # Errors
+///
+/// Also fails with `TimedOut` and the text `if_hung`, after `limit`.
+pub fn unless_it_hangs<T: Send + 'static>(
+    limit: Duration,
+    if_hung: &str,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (sender, result) = mpsc::channel();
+    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
+    result.recv_timeout(limit).map_err(|_| io::Error::new(ErrorKind::TimedOut, if_hung))?
+}
+
+/// Whether this user owns `path`, or else the nearest folder above it that exists.
+pub fn is_in_own_folder(path: &Path) -> bool {
+    let existing = path.ancestors().find_map(|folder| fs::metadata(folder).ok());
+    existing.is_some_and(|it| it.uid() == rustix::process::geteuid().as_raw())
 }
 
 /// Opens a regular file. Use it for files that are read again or written.

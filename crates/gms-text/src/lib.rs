@@ -22,7 +22,7 @@ cfg_select! {
 
         pub use encoding::{decode, lookalike, pem, transcode};
         pub use escape::{argument, escape, escape_lines, excerpt};
-        pub use file::{bytes_from, create, is_rotated, open, open_plain, read, read_from, read_plain};
+        pub use file::{bytes_from, create, is_in_own_folder, is_rotated, open, open_plain, read, read_from, read_plain, unless_it_hangs};
         pub use lines::{Line, Lines, Skipped};
         pub use list::{addresses, list};
         pub use time::{age, micros, millis};

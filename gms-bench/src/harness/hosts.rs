@@ -167,7 +167,9 @@ impl Hosts {
     fn words(&self, place: usize, first: &str, line: &str) -> Vec<OsString> {
         // Variables such as PGHOST, ETCDCTL_ENDPOINTS and HTTP_PROXY must not reach the systems.
         // `gms` needs SUDO_UID to run a program that the caller of sudo has built.
-        let line = format!("{first}exec env -i PATH=\"$PATH\" SUDO_UID=\"$SUDO_UID\" {line}");
+        // Members must leave the user's default directory alone.
+        let variables = r#"PATH="$PATH" SUDO_UID="$SUDO_UID" XDG_STATE_HOME=/dev/null"#;
+        let line = format!("{first}exec env -i {variables} {line}");
         self.net.words_at(place, vec!["sh".into(), "-c".into(), line.into()])
     }
 

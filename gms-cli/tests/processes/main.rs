@@ -17,6 +17,7 @@ mod certificates;
 mod clients;
 mod cluster;
 mod days;
+mod default_dir;
 mod demo;
 mod deployments;
 mod doctor;

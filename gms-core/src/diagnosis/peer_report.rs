@@ -1,4 +1,4 @@
-//! What a member knows of its peers beyond its [`Status`](crate::event::Status).
+//! What a member knows of its peers and its disk, beyond its [`Status`](crate::event::Status).
 
 use super::Clues;
 use super::addresses::AdvertiseHint;
@@ -20,4 +20,16 @@ pub struct PeerReport {
     pub clues: Clues,
     /// The advertised address that seems to keep it from them.
     pub advertise_hint: Option<AdvertiseHint>,
+    /// What has become of its default directory.
+    pub default_dir: DefaultDirReport,
+}
+
+/// What status says about the directory in which a member keeps its state unasked.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DefaultDirReport {
+    /// Its path, if the member has found schedules there.
+    pub resumed_from: Option<String>,
+    /// Why the member can't use it.
+    pub fault: Option<String>,
 }

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::config::{self, Config, ConfigError, TimingOverrides};
-use crate::diagnosis::{Advice, founding};
+use crate::diagnosis::{Advice, DefaultDirReport, founding};
 use crate::engine::Setup;
 use crate::member::services::{HEALTH_TAG, NamedService, UNCHECKED_TAG, is_services_tag, with_services};
 use crate::member::{Endpoint, MemberId, RecordFault, ServiceFault, is_name, tags};
@@ -25,11 +25,12 @@ use crate::runtime::address::host_name::{FollowedName, HostName};
 use crate::runtime::address::network::Network;
 use crate::runtime::address::resolve::{self, LocalAddresses, Lookup, Resolver};
 use crate::runtime::alarm;
-use crate::runtime::drain_file::DrainFile;
+use crate::runtime::drain_file::{self, DrainFile};
 use crate::runtime::driver::{Driver, random};
 use crate::runtime::errors::StartError;
 use crate::runtime::handle::Gms;
 use crate::runtime::roles::token_file::TokenFile;
+use crate::runtime::state_dir::default::{self, DefaultDir};
 use crate::runtime::state_dir::{self, Opener, StateDir};
 use crate::runtime::streams::events::{CAPACITY_DEFAULT, EventStream};
 use crate::runtime::trace::{TraceSink, Tracer};
@@ -65,6 +66,7 @@ pub struct Builder {
     durable_schedules: Option<bool>,
     /// The folder for default directories.
     state_home: Option<PathBuf>,
+    state_label: Option<String>,
     token_file: Option<PathBuf>,
     advertise: Option<Advertise>,
     network: Option<Network>,
@@ -97,6 +99,7 @@ impl Builder {
             state_dir: None,
             durable_schedules: None,
             state_home: None,
+            state_label: None,
             token_file: None,
             advertise: None,
             network: None,
@@ -139,6 +142,12 @@ impl Builder {
     /// Lets a member without a state directory keep its state below `folder`, if that is possible.
     pub fn state_home(mut self, folder: PathBuf) -> Self {
         self.state_home = Some(folder);
+        self
+    }
+
+    /// Tells members apart that have one [`state_home`](Self::state_home), cluster, name and list of seeds.
+    pub fn state_label(mut self, label: String) -> Self {
+        self.state_label = Some(label);
         self
     }
 
@@ -317,9 +326,9 @@ impl Builder {
         if setup.founders() == Founders::None && setup.replica.is_none() && !setup.never_votes {
             return Err(founding::few_voters(join.len()));
         }
-        let read = |dir: PathBuf| state_dir::read(&dir, &setup.config.cluster_name, false).ok()?;
-        let has_worked =
-            self.default_dir(&setup, bound).and_then(read).is_some_and(|it| it.has_names_of(join));
+        // Without seeds, no stored list counts, so the disk is left alone.
+        let dir = if join.is_empty() { None } else { self.default_dir(&setup, bound) };
+        let has_worked = dir.and_then(DefaultDir::stored_seeds).is_some_and(|it| it.has_names_of(join));
         Ok(if has_worked { Founders::Majority } else { Founders::All })
     }
 
@@ -533,10 +542,15 @@ impl Builder {
             self.in_state_dir(|_, _, _| check_join(dir, &configured, setup.endpoint.addr, &lookup))?;
         }
         setup.is_local = Some(setup.config.is_local(bound.addr) || transport.is_in_memory());
-        let state_dir = self.load_state(state_dir, bound.addr, &mut setup);
-        let default_dir = self.default_dir(&setup, bound.addr).filter(|_| setup.has_default_dir);
-        let drain_file = DrainFile::restore(self.state_dir.as_deref().or(default_dir.as_deref()), &mut setup);
-        let state_dir = state_dir.map(|dir| (self.opener(&dir, &setup, &lookup), dir));
+        let LoadedState { dir: state_dir, drain_file, default_dir } =
+            match self.default_dir(&setup, bound.addr) {
+                Some(dir) => load_default_dir(dir, &mut setup),
+                None => self.load_state_dir(state_dir, &lookup, &mut setup),
+            };
+        if let Some((_, dir)) = &state_dir {
+            setup.stored_seeds.clone_from(&dir.stored);
+            setup.stored_snapshot.clone_from(&dir.snapshot);
+        }
         let tokens = self.token_file.map(open_token_file).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
         let here = LocalAddresses {
@@ -549,6 +563,7 @@ impl Builder {
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.may_move = may_move;
         driver.drain_file = drain_file;
+        driver.default_dir = default_dir;
         driver.own_name = own_name;
         if guess.is_none() {
             driver.make_home();
@@ -569,9 +584,6 @@ impl Builder {
     fn opener(&self, dir: &StateDir, setup: &Setup, lookup: &Lookup) -> Opener {
         let path = dir.path().to_owned();
         let Config { cluster_name, seeds, .. } = setup.config.clone();
-        if self.state_dir.is_none() {
-            return Box::new(move || state_dir::default::try_open(&path, &cluster_name));
-        }
         let (is_replica, own, lookup) = (setup.replica.is_some(), setup.endpoint.addr, Arc::clone(lookup));
         Box::new(move || {
             let dir = StateDir::open(&path, &cluster_name, is_replica)?;
@@ -582,31 +594,34 @@ impl Builder {
         })
     }
 
-    /// Gives `setup` what is stored, in the default directory if there is no `state_dir`. Returns the one in use.
-    fn load_state(
-        &self,
-        state_dir: Option<StateDir>,
-        bound: SocketAddr,
-        setup: &mut Setup,
-    ) -> Option<StateDir> {
-        let dir = match self.default_dir(setup, bound) {
-            Some(path) => state_dir::default::open(&path, &setup.config.cluster_name)?,
-            None => state_dir?,
-        };
-        setup.has_default_dir = self.state_dir.is_none();
-        setup.stored_seeds.clone_from(&dir.stored);
-        setup.stored_snapshot.clone_from(&dir.snapshot);
-        Some(dir)
+    /// Gives `setup` the drains in the state directory. A members-only cluster has them without an `opened` one.
+    fn load_state_dir(&self, opened: Option<StateDir>, lookup: &Lookup, setup: &mut Setup) -> LoadedState {
+        let Some(path) = &self.state_dir else { return LoadedState::default() };
+        let create = |dir: &Path| std::fs::create_dir_all(dir);
+        LoadedState {
+            drain_file: DrainFile::restore(path, drain_file::read(path), create, setup),
+            dir: opened.map(|dir| (self.opener(&dir, setup, lookup), dir)),
+            default_dir: DefaultDirReport::default(),
+        }
     }
 
     /// Returns the default directory of a member bound to `bound`, if it has one.
-    fn default_dir(&self, setup: &Setup, bound: SocketAddr) -> Option<PathBuf> {
+    //= docs/protocol.md#st-27
+    fn default_dir(&self, setup: &Setup, bound: SocketAddr) -> Option<DefaultDir> {
         // The advertised address would not do: it is loopback too while a host has no network yet.
+        let is_on_loopback = bound.ip().is_loopback();
+        let is_trial = is_on_loopback && !setup.config.seeds.is_empty();
         // A replica's name changes with each start, and its rules count on real directories.
-        if self.state_dir.is_some() || bound.ip().is_loopback() || setup.replica.is_some() {
+        if self.state_dir.is_some() || is_trial || setup.replica.is_some() {
             return None;
         }
-        Some(state_dir::default::path(self.state_home.as_ref()?, &setup.config, setup.name.as_ref()?))
+        let (home, name) = (self.state_home.as_ref()?, setup.name.as_ref()?);
+        let mut dir = DefaultDir::new(home, &setup.config, name, self.state_label.as_deref());
+        if is_on_loopback {
+            // Only members beyond loopback have left such a directory.
+            dir.unlabelled = None;
+        }
+        Some(dir)
     }
 
     /// Parses and validates the settings. The result still has the placeholder address. Also returns
@@ -710,6 +725,36 @@ impl Builder {
             reunite: self.reunite.unwrap_or(if self.members_only { Reunite::Always } else { Reunite::Auto }),
             members_only: self.members_only,
         })
+    }
+}
+
+/// What a start has found on its disk.
+#[derive(Default)]
+struct LoadedState {
+    dir: Option<(Opener, StateDir)>,
+    drain_file: DrainFile,
+    default_dir: DefaultDirReport,
+}
+
+/// Opens `dir` if it can, and gives `setup` the drains in it.
+fn load_default_dir(dir: DefaultDir, setup: &mut Setup) -> LoadedState {
+    let path = dir.path.display().to_string();
+    let (opened, drains) = match dir.open() {
+        Ok(found) => found,
+        Err(error) => {
+            tracing::info!(target: "gms::stored_seeds", %error, "this member keeps no state, because it can't use {path}");
+            let default_dir =
+                DefaultDirReport { fault: Some(format!("{path}: {error}")), resumed_from: None };
+            return LoadedState { default_dir, ..LoadedState::default() };
+        }
+    };
+    tracing::debug!(target: "gms::stored_seeds", "this member keeps its state in {path}");
+    setup.has_default_dir = true;
+    let has_schedules = opened.snapshot.as_ref().is_some_and(|it| it.summary().has_schedules);
+    LoadedState {
+        drain_file: DrainFile::restore(&dir.path, drains, default::create, setup),
+        dir: Some((Box::new(move || dir.reopen()), opened)),
+        default_dir: DefaultDirReport { fault: None, resumed_from: has_schedules.then_some(path) },
     }
 }
 

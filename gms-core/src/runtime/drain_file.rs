@@ -31,10 +31,18 @@ const LOOK_AGAIN: Duration = Duration::from_secs(2);
 /// The file's new text, and a sender that the writer drops when it is done. An empty text removes the file.
 type DrainWrite = (String, Option<oneshot::Sender<()>>);
 
+/// Where the file is.
+#[derive(Clone, Debug)]
+struct DrainPlace {
+    path: PathBuf,
+    /// Makes the directory as a start does, if it has been deleted.
+    create_dir: fn(&Path) -> io::Result<()>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct DrainFile {
     /// `None` without a state directory.
-    path: Option<PathBuf>,
+    place: Option<DrainPlace>,
     /// The first line, by which a member tells its own file from one that was copied.
     head: String,
     /// Whether an operator has drained the member. A shutdown drains it too, and must not outlast a kill.
@@ -54,13 +62,19 @@ pub(super) fn read(dir: &Path) -> String {
 }
 
 impl DrainFile {
-    /// Reads the file in `dir`, and gives `setup` its drains.
+    /// Gives `setup` the drains in `text`, which was [read] from `dir`.
     //= docs/protocol.md#fd-46
-    pub(super) fn restore(dir: Option<&Path>, setup: &mut Setup) -> Self {
-        let Some(dir) = dir.and_then(|dir| std::path::absolute(dir).ok()) else { return Self::default() };
+    pub(super) fn restore(
+        dir: &Path,
+        text: String,
+        create_dir: fn(&Path) -> io::Result<()>,
+        setup: &mut Setup,
+    ) -> Self {
+        let Ok(dir) = std::path::absolute(dir) else { return Self::default() };
         let head = format!("member {}", setup.name.as_deref().unwrap_or_default());
-        let mut file = Self { path: Some(dir.join(FILE)), head, ..Self::default() };
-        file.adopt(read(&dir));
+        let place = Some(DrainPlace { path: dir.join(FILE), create_dir });
+        let mut file = Self { place, head, ..Self::default() };
+        file.adopt(text);
         setup.drains |= file.is_host_drained;
         let mut services = named_services(&setup.tags);
         file.drain_declared(&mut services);
@@ -90,7 +104,7 @@ impl DrainFile {
 
     /// Stores the drains of `setup` if they have changed. Drops `done` after this write and all earlier ones.
     pub(super) fn store(&mut self, setup: &Setup, done: Option<oneshot::Sender<()>>) {
-        let Some(path) = &self.path else { return };
+        let Some(place) = &self.place else { return };
         self.is_host_drained &= setup.drains;
         let drained = named_services(&setup.tags).into_iter().filter(|it| it.drains).map(|it| it.name);
         let names = drained.chain(self.undeclared.iter().cloned());
@@ -104,7 +118,7 @@ impl DrainFile {
         }
         self.text.clone_from(&text);
         if self.writer.is_none() {
-            self.writer = start_writer(path.clone()).inspect_err(|error| warn(path, error)).ok();
+            self.writer = start_writer(place.clone()).inspect_err(|error| warn(&place.path, error)).ok();
         }
         if let Some(writer) = &self.writer {
             drop(writer.send((text, done)));
@@ -113,31 +127,31 @@ impl DrainFile {
 }
 
 /// Starts the thread that writes, so that a disk that hangs delays no heartbeat.
-fn start_writer(path: PathBuf) -> io::Result<mpsc::Sender<DrainWrite>> {
+fn start_writer(place: DrainPlace) -> io::Result<mpsc::Sender<DrainWrite>> {
     let (writer, writes) = mpsc::channel();
-    std::thread::Builder::new().name("gms-drains".into()).spawn(move || run_writer(&path, &writes))?;
+    std::thread::Builder::new().name("gms-drains".into()).spawn(move || run_writer(&place, &writes))?;
     Ok(writer)
 }
 
-fn run_writer(path: &Path, writes: &mpsc::Receiver<DrainWrite>) {
+fn run_writer(place: &DrainPlace, writes: &mpsc::Receiver<DrainWrite>) {
     let mut wanted = String::new();
     loop {
         match writes.recv_timeout(if wanted.is_empty() { Duration::MAX } else { LOOK_AGAIN }) {
             Ok((text, _done)) => {
-                write(path, &text).unwrap_or_else(|error| warn(path, &error));
+                write(place, &text).unwrap_or_else(|error| warn(&place.path, &error));
                 wanted = text;
             }
             // The disk was full, or another directory has taken the place of ours.
-            Err(RecvTimeoutError::Timeout) if !path.exists() => drop(write(path, &wanted)),
+            Err(RecvTimeoutError::Timeout) if !place.path.exists() => drop(write(place, &wanted)),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
 }
 
-fn write(path: &Path, text: &str) -> io::Result<()> {
+fn write(DrainPlace { path, create_dir }: &DrainPlace, text: &str) -> io::Result<()> {
     if !text.is_empty() {
-        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        path.parent().map_or(Ok(()), create_dir)?;
         return durable::replace(path, text);
     }
     match std::fs::remove_file(path) {

@@ -33,6 +33,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 use crate::clock;
+use crate::diagnosis::DefaultDirReport;
 use crate::engine::roles::{OrderId, SessionId};
 use crate::engine::{Engine, Setup};
 use crate::event::{Event, State, StopReason};
@@ -124,6 +125,7 @@ pub(super) struct Driver {
     /// Where the seeds' names led last, if the member has a state directory.
     pub(super) last_addresses: Option<LastAddresses>,
     pub(super) drain_file: DrainFile,
+    pub(super) default_dir: DefaultDirReport,
     pub(super) state_writer: Option<std::sync::mpsc::Sender<Write>>,
     restart: Option<restart::Restart>,
     /// The seeds that the resolver follows.
@@ -228,6 +230,7 @@ impl Driver {
             network: None,
             last_addresses: None,
             drain_file: DrainFile::default(),
+            default_dir: DefaultDirReport::default(),
             state_writer: None,
             restart: None,
             resolved: Vec::new(),

@@ -17,7 +17,7 @@ use super::authorities::Authorities;
 use super::jobs::{add_lone_candidates, owners_by};
 use super::status::{is_members_only, member, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
-use super::{damping, outsiders, replicas, variant_name};
+use super::{damping, default_dir, outsiders, replicas, variant_name};
 use crate::health::cluster::{self, BROKEN_LINK_LOSS, JOIN_SILENT, KEPT_OUT};
 use crate::health::diagnosis::Facts;
 use crate::health::flapping;
@@ -185,6 +185,7 @@ impl LocalState {
                 format!("{} can't rejoin, because a running member has its name or address.", view.me);
             problem.next = "stop one of the two, or restart this one with another --name".into();
         }
+        health.notes.extend(default_dir::resumed_schedules(&self.peers.default_dir, &health.problems));
         // A second cluster goes first: a job that runs twice is worse than one that stops.
         health.problems.sort_by_key(|it| it.kind != "second_cluster");
         Health { timeout_advice, ..health }.diagnosed(&Facts {
@@ -300,6 +301,7 @@ impl LocalState {
             keys: self.keys.clone(),
             authorities: self.authorities.clone(),
             delays: self.delays,
+            keeps_no_state: default_dir::fault_of_voter(&self.status, &self.peers.default_dir),
         }
     }
 }

@@ -19,6 +19,7 @@ use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
 
 use super::authorities::{self, Authorities};
+use super::default_dir;
 use crate::health::cluster::check_ports;
 use crate::values::some;
 use crate::{State, Warning};
@@ -54,6 +55,9 @@ pub(super) struct Report {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) authorities: Option<Authorities>,
     pub(super) delays: Option<Delays>,
+    /// Why it keeps no state, if it is a voter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) keeps_no_state: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -166,6 +170,9 @@ impl Survey {
         found.notes = remote_notes(others);
         let cas = reports.iter().filter_map(|(member, it)| Some((*member, it.authorities.as_ref()?)));
         found.notes.extend(authorities::notes(cas));
+        let faults =
+            reports.iter().filter_map(|(by, it)| Some((by.name.as_str(), it.keeps_no_state.as_deref()?)));
+        found.notes.extend(default_dir::stateless_voters(&Vec::from_iter(faults)));
         add_separations(status, &reports, &mut found);
         found.last_voters = others.iter().flat_map(|(_, it)| it.last_voters.clone()).collect();
         found.delays = reports.iter().filter_map(|(by, it)| Some((by.name.clone(), it.delays?))).collect();

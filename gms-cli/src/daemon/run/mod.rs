@@ -20,6 +20,7 @@ mod replica_log;
 mod service;
 mod settings;
 mod socket;
+mod state_home;
 mod transport;
 
 use std::io::Read as _;

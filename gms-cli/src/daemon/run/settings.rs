@@ -1,7 +1,6 @@
 //! Validates the flags of `gms run`, and turns them into the library's [`Builder`] for a member.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use gms_core::config::TimingOverrides;
@@ -9,7 +8,7 @@ use gms_core::diagnosis::Advice;
 use gms_core::seeds::{Founders, SeedList};
 use gms_core::{Builder, Gms, StartError};
 
-use super::{access, binding, health, operators};
+use super::{access, binding, health, operators, state_home};
 use crate::args::{Advertised, ProfileName, RunArgs, TransportName};
 use crate::daemon::executable;
 use crate::exit::{Failure, config_sentence, no_thread};
@@ -85,9 +84,7 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
         .members_only(args.member.members_only)
         .durable_schedules(args.wants_durable_schedules())
         .rejoin(!args.member.no_rejoin);
-    if let Some(home) = state_home() {
-        builder = builder.state_home(home.join("gms"));
-    }
+    builder = state_home::add_to(builder, args);
     if let Some(timeout) = args.member.leave_timeout {
         builder = builder.leave_timeout(timeout);
     }
@@ -132,12 +129,6 @@ pub(super) fn builder(args: &RunArgs) -> Result<Builder, Failure> {
 /// Returns `--voters`, for which `--alone` stands if there is no `--join`.
 fn voters(args: &RunArgs) -> Option<u8> {
     args.member.voters.or_else(|| (args.is_alone && args.join.is_empty()).then_some(1))
-}
-
-/// Returns the user's folder for state, by the XDG Base Directory Specification.
-fn state_home() -> Option<PathBuf> {
-    let path = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
-    path("XDG_STATE_HOME").or_else(|| Some(path("HOME")?.join(".local/state")))
 }
 
 /// Says why a voter with these flags would found no cluster, if its `--join` is too short.

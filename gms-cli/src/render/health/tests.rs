@@ -227,6 +227,14 @@ fn voters_that_answer_are_not_called_missing() {
 }
 
 #[test]
+fn a_voter_without_state_gets_a_note() {
+    let mut cluster = Cluster::start(3, []);
+    let health = cluster.status_with(0, |local| local.peers.default_dir.fault = Some("/x: read-only".into()));
+    let text = health_text(&health, Paint(false));
+    assert!(health.exit_code == 0 && text.contains("Note: Voter m0 keeps no state"), "{text}");
+}
+
+#[test]
 fn a_dead_voter_keeps_its_name_in_a_new_cluster() {
     let mut cluster = Cluster::after([Fault::Crash { host: 1 }, Fault::Crash { host: 2 }]);
     cluster.suffer([Fault::Start { host: 1 }]);

@@ -26,7 +26,9 @@ fn check_tags(given: &[(String, String)]) -> Result<(), CommandError> {
 
 impl Driver {
     pub(super) fn publish_peer_report(&self) {
-        self.shared.peer_report.store(self.engine.node().peer_report().into());
+        let mut report = self.engine.node().peer_report();
+        report.default_dir = self.default_dir.clone();
+        self.shared.peer_report.store(report.into());
     }
 
     pub(super) fn handle_requests(&mut self, now: Timestamp) {
@@ -192,6 +194,11 @@ impl Driver {
 
     /// Passes the result of a disk write to the engine, and logs any new warning that it causes.
     fn update(&mut self, now: Timestamp, update: Update) {
+        if let Update::SnapshotStored(outcome) = &update
+            && self.engine.setup().has_default_dir
+        {
+            self.default_dir.fault = outcome.clone().err();
+        }
         let known = self.engine.store_warnings();
         self.engine.handle(now, Input::Update(update));
         self.engine.store_warnings().iter().filter(|new| !known.contains(new)).for_each(warnings::log);
