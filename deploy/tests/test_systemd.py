@@ -89,6 +89,26 @@ class Systemd(Case):
         return host
 
 
+class PlainUnit(Systemd):
+    """A unit without `User=`, to which systemd gives no HOME."""
+
+    def test_two_voters_return_after_a_power_cut(self) -> None:
+        network = self.network("--internal")
+        hosts = [self.boot(network, f"--volume={GMS}:/usr/bin/gms:ro") for _ in range(3)]
+        join = ",".join(host.address() for host in hosts)
+        unit = f"[Service]\nExecStart=/usr/bin/gms run --insecure --member-timeout 2s --join {join}"
+        for host in hosts:
+            host.sh(f"echo '{unit}' >/etc/systemd/system/plain.service; systemctl start plain")
+        self.until(hosts[0].has_cluster_of, 3)
+        for host in hosts:
+            self.until(host.can, "test -e /root/.local/state/gms/*/seeds")
+        for host in hosts:
+            host.sh("systemctl kill --signal=KILL plain")
+        for host in hosts[:2]:
+            host.sh("systemctl restart plain")
+        self.until(hosts[0].has_cluster_of, 2)
+
+
 class Units(Systemd):
     """One host, set up without the package."""
 

@@ -11,7 +11,7 @@
    LIST     The hosts of the new list.
    ALL_ACK  The first lease of a new list needs an ack from every founder, instead of a majority.
    ROLLBACK The list is no new one: it was retired, and its hosts' disks say that it has worked.
-   WORKER_HOLDS_UP  An isolated worker of the old cluster counts like a voter. That closes none of the cases below.
+   WORKER   A worker of the old cluster runs beside host 3, on its side of every cut.
 
    Each of these admits one case that the rules don't cover. Without them, the property holds.
 
@@ -25,7 +25,8 @@
 
    The other constants plant faults. With WORKED_BY_CLOCK, a list has worked once the grace period is over, even without
    a lease. With NEW_ONLY_WHILE_FREE, the stamp of the first view makes a founder ignore a caller that lacks its majority.
-   With IGNORES_STAYING_OUT, a majority of a list that has worked goes on, although host 3 stays out. */
+   With IGNORES_STAYING_OUT, a majority of a list that has worked goes on, although host 3 stays out.
+   With IGNORES_WORKERS, only a voter of a cluster without a majority holds a founding up. */
 #define OFF 0
 #define WAITS 1 /* Free, with a list that has worked. */
 #define IN_GRACE 2
@@ -49,7 +50,7 @@
 #define MUST_WAIT (!IGNORES_CALLERS && (old == ACTS || old == IN_GRACE || old != OFF && IS_NEW && !IGNORES_BROKEN))
 #define OLD_WORKS (old == ACTS || old == IN_GRACE)
 #define HEARS_CALLER (up & ~over & 1 && !old_cut && (rival != MUST_WAIT || stays_out != (MUST_WAIT && OLD_WORKS)))
-#define IS_HELD (rival || WORKER_HOLDS_UP && worker && IS_NEW)
+#define IS_HELD (rival || WORKER && IS_NEW && !IGNORES_WORKERS)
 #define HEARS_LISTED ((old == WAITS || old == IN_GRACE) && !old_cut && !(silent & 1) && old_rival != (CONTACT(0) && !IGNORES_LISTED))
 /* What its peers hear from host 3. A silent host leaves them with its last answer. */
 #define TELLS (FREE & 1 && stays_out && !IGNORES_STAYING_OUT)
@@ -71,8 +72,8 @@
 #define MAY_RETURN (!(worked | disk | over | members & ~fresh) || (old_cut -> RETURN_CUT : CONTACT(0) || RETURN_UNSEEN))
 
 byte old = ACTS, cut;
-/* Host 3 `stays_out` if its rival has worked, and has `told` its peers so. The `worker` is isolated, and reaches it. */
-bit old_cut, old_rival, rival, stays_out, worker;
+/* Host 3 `stays_out` if its rival has worked, and has `told` its peers so. */
+bit old_cut, old_rival, rival, stays_out;
 byte told;
 /* `silent` hosts have lost power. `worked` and `disk` remember that the list has worked. */
 byte up, silent, worked, disk = ROLLBACK * LIST;
@@ -129,7 +130,6 @@ active proctype old_voters() {
   do
   :: d_step { old_cut = !old_cut; printf("the link between 3 and the old voters is cut or healed\n") }
   :: d_step { HEARS_CALLER -> rival = MUST_WAIT; stays_out = rival && OLD_WORKS; printf("3 has a rival: %d\n", rival) }
-  :: d_step { WORKER_HOLDS_UP -> worker = !worker; printf("an isolated worker reaches 3: %d\n", worker) }
   :: d_step { HEARS_LISTED -> old_rival = !old_rival; old = WAITS; printf("the old voters have a rival: %d\n", old_rival) }
   :: d_step { old == ACTS -> old = ISOLATED; printf("the old voters lose each other\n") }
   :: d_step { old == ISOLATED -> old = ACTS; printf("the old voters find each other\n") }

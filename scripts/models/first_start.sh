@@ -18,7 +18,7 @@ check() {
     local list=$1 switches=$2 extra each defines
     for extra in none "${@:3}"; do
         defines=("-DLIST=$list")
-        for each in ALL_ACK SHORT_FOUNDS ROLLBACK RETIRED_UNSEEN IGNORES_STAYING_OUT WORKER_HOLDS_UP $CASES $FAULTS; do
+        for each in ALL_ACK SHORT_FOUNDS ROLLBACK RETIRED_UNSEEN IGNORES_STAYING_OUT WORKER IGNORES_WORKERS $CASES $FAULTS; do
             defines+=("-D$each=$([[ " $switches $extra " == *" $each "* ]] && echo 1 || echo 0)")
         done
         search "LIST=$list ${switches:+$switches }extra=$extra" "$extra" "${defines[@]}"
@@ -30,9 +30,8 @@ check 7 "" "${extras[@]}"
 # With an ack from every founder, no lost founder matters, even if nobody gives up for it.
 check 7 "ALL_ACK NO_GIVING_UP FOUNDER_CUT FOUNDER_DEAD QUICK_REJOIN" BEHIND_CUT WORKED_BY_CLOCK NEW_ONLY_WHILE_FREE WITNESS
 check 7 ROLLBACK IGNORES_STAYING_OUT RETIRED_UNSEEN WITNESS
-# A wait for the old cluster's workers would leave each unsafe case open.
-read -ra cases <<<"$CASES"
-check 7 WORKER_HOLDS_UP "${cases[@]}"
+# A worker brings no majority back, but behind a cut it is the only sign of the old cluster.
+check 7 "WORKER BEHIND_CUT" IGNORES_WORKERS
 # A short list is safe even behind a cut.
 check 1 "$CASES" SHORT_FOUNDS
 check 3 "$CASES" SHORT_FOUNDS

@@ -175,7 +175,7 @@ def lost_voter(site: Site) -> None:
 
 
 def rollback(first: Hosts, site: Site) -> None:
-    """The voters move. Later the old ones get their --join back, and their directories say that it has worked."""
+    """The voters move. The old ones get their --join back, and their directories say that it has worked."""
     site.gms, hosts, moved = WITH_HOME, (1, 2, 3, 4, 5), (3, 4, 5)
     begin(site, hosts)
     site.lab.holds("time for the disks", lambda: True, T)
@@ -188,19 +188,27 @@ def rollback(first: Hosts, site: Site) -> None:
     site.start([it for it in VOTERS if it not in first], VOTERS)
     stay_out(site, *VOTERS)
     site.wait_for_words("keeps 10.0.0.3:7790 out", (1, 2))
+    assert "behind nat" not in site.status(1)
     site.wait_for_words("--join 10.0.0.3", [3])
-    assert "stays out for a working cluster" in (report := doctor_of_first_host(site)), report
+    assert "stays out for a cluster" in (report := doctor_of_first_host(site)), report
     site.lab.kill(*map(site.on, VOTERS))
     site.start(VOTERS, moved)
     site.wait_for(hosts, moved)
 
 
 def stale_worker(site: Site) -> None:
-    """Two dead voters are replaced, and a worker keeps the old list."""
+    """Two dead voters are replaced, and a worker keeps the old list. Status names it, and its step works."""
     begin(site, (*VOTERS, 6))
     site.lab.lose(site.on(1), site.on(2))
     site.lab.kill(site.on(3))
-    begin(site, (3, 4, 5), (3, 4, 5))
+    new = (3, 4, 5)
+    site.start(new, new)
+    stay_out(site, *new)
+    site.wait_for_words("still runs at 10.0.0.6", [3])
+    site.wait_for_words("no vote comes from 10.0.0.3", (4, 5))
+    site.lab.kill(site.on(6))
+    site.start([6], new)
+    site.wait_for((*new, 6), new)
 
 
 def dropped_voters(site: Site) -> None:
@@ -250,7 +258,7 @@ def account_home(variables: str, site: Site) -> None:
 
 
 def hung_home(site: Site) -> None:
-    """One voter's home never answers, like a hard NFS mount. It works, status names it, and SIGTERM ends it."""
+    """A voter's home hangs, like a hard NFS mount. It works, status names it, and SIGTERM ends it."""
     with open("/dev/fuse", "r+b", buffering=0) as fuse:
         options = f"fd={fuse.fileno()},rootmode=40000,user_id=0,group_id=0"
         Path("hung").mkdir()

@@ -2,8 +2,8 @@
 
 use crate::seeds::{SeedList, SeedName};
 
+use super::Advice;
 use super::addresses::{named, open_port};
-use super::{Advice, CHANGE_VOTERS};
 
 /// Says that a new `--join` with this many entries founds no cluster, and what to do.
 pub(crate) fn few_voters(entries: usize) -> Advice {
@@ -24,21 +24,20 @@ pub fn first_start_step(step: &str) -> String {
     format!("{step}; if one is gone for good, list another in --join on all, or see gms recover --help")
 }
 
-/// Says that these voters stay out for a working cluster, which this process can't see itself.
+/// Says that these voters stay out for another cluster. Only they know whether that still answers.
 pub(crate) fn voters_stay_out(voters: &[&SeedName]) -> Advice {
+    let voters = named(voters);
     Advice::new(
-        format!(
-            "a working cluster with other voters keeps {} out, so this list would run jobs twice",
-            named(voters)
-        ),
-        format!("restart this member with the --join that gms status names there; {CHANGE_VOTERS}"),
+        format!("a cluster with other voters keeps {voters} out, so this list could run jobs twice"),
+        format!("follow gms status at {voters}; if that names another --join, use it here too"),
     )
 }
 
-/// Says that the `voters` of a cluster with the list `theirs` still run, although it has no majority.
-pub(crate) fn old_voters_run(voters: &[&SeedName], own: &SeedList, theirs: &SeedList) -> Advice {
+/// Says that these `members` of a cluster with the list `theirs` still run, although they reach no majority.
+pub(crate) fn old_members_run(members: &[&SeedName], own: &SeedList, theirs: &SeedList) -> Advice {
+    let members = named(members);
     Advice::new(
-        format!("a cluster with other voters still runs at {}, and may get its majority back", named(voters)),
+        format!("a cluster with other voters still runs at {members}, and its majority may only be cut off"),
         format!(
             "if that cluster is retired, stop gms there or restart it with `--join {own}`; if not, restart this member \
              with `--join {theirs}`"
@@ -57,8 +56,8 @@ pub(crate) fn rivals_are_silent(rivals: &[&SeedName]) -> Advice {
     )
 }
 
-/// Says that these entries of a new list answer, but don't take their seats.
-pub(crate) fn voters_lack_seats(voters: &[&SeedName]) -> Advice {
+/// Says that these entries of a new list answer, but have a reason of their own to wait.
+pub(crate) fn voters_abstain(voters: &[&SeedName]) -> Advice {
     Advice::new(
         format!("a first start needs all voters, but no vote comes from {}", named(voters)),
         "see gms status there",

@@ -151,7 +151,7 @@ impl Outsider<'_> {
         let suggests_nat = match self.replica_hosts {
             // One name for all replicas often lags behind, and then looks the same.
             Some(hosts) => hosts > 1 && self.peers().next().is_some() && !self.has_cluster(),
-            None => self.peers().any(|(_, info)| info.seat.is_none() && info.membership.is_none()),
+            None => self.peers().any(|(_, info)| lacks_its_seat(info)),
         };
         let is_listed = self.own_entries().next().is_some();
         if is_listed || !(self.is_unreachable || suggests_nat) || !could_replace(listed, own) {
@@ -177,10 +177,7 @@ impl Outsider<'_> {
             SeedName::of_address(addr).is_some_and(|it| info.seeds.seat(&it).is_some())
         };
         let (listed, _) = self.peers().find(|(listed, info)| {
-            info.seat.is_none()
-                && info.membership.is_none()
-                && lists(info, *listed)
-                && !listed.ip().is_loopback()
+            lacks_its_seat(info) && lists(info, *listed) && !listed.ip().is_loopback()
         })?;
         let what = format!(
             "The member at {listed} answers, but takes no vote, so it may advertise another address."
@@ -189,6 +186,11 @@ impl Outsider<'_> {
             format!("if its host is behind NAT, restart the member at {listed} with --advertise {listed}");
         Some(AdvertiseHint { listed, what, next, is_proven: false })
     }
+}
+
+/// Whether a free process takes no seat, and gives no reason.
+fn lacks_its_seat(info: &ClusterInfo) -> bool {
+    info.seat.is_none() && info.membership.is_none() && !info.stays_out()
 }
 
 /// Whether it makes sense to advertise `listed` in place of `advertised`. Another IP family has its own advice.

@@ -160,7 +160,7 @@ impl Bootstrap {
         let name = |o: &Occupant<'_>| &seeds.list().names()[o.seat];
         let seatless = Vec::from_iter(others.iter().filter(|o| o.info.seat.is_none()).map(name));
         if !seatless.is_empty() {
-            return Some(founding::voters_lack_seats(&seatless));
+            return Some(founding::voters_abstain(&seatless));
         }
         // A voter sends join requests once it hears all others. They would have come within a few rounds.
         let (since, _) = self.possible?;
@@ -169,7 +169,15 @@ impl Bootstrap {
             self.companion(o.info.sender).is_none() && seeds.responds_on_both(now, timing, o)
         };
         let parted = Vec::from_iter(others.iter().filter(is_parted).map(name));
-        (has_waited && !parted.is_empty()).then(|| founding::voters_are_parted(&parted))
+        if !has_waited || parted.is_empty() {
+            return None;
+        }
+        // One of two voters has no third to miss.
+        Some(if others.len() > 1 {
+            founding::voters_are_parted(&parted)
+        } else {
+            founding::voters_abstain(&parted)
+        })
     }
 
     fn companion(&self, id: MemberId) -> Option<&Companion> {

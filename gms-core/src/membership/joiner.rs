@@ -36,15 +36,16 @@ impl Joiner {
         Past { token, seeds: Some(self.seeds.list().clone()), ..self.past.clone() }
     }
 
-    /// Builds the response to a discovery request. It names no cluster.
-    pub(crate) fn describe(&self, now: Timestamp, asked: Asked) -> ClusterInfo {
-        let info = self.seeds.describe(asked, None);
-        ClusterInfo {
+    /// Builds the response to a discovery request from a process with the list `asker`. It names no cluster.
+    pub(crate) fn describe(&self, now: Timestamp, asked: Asked, asker: &SeedList) -> ClusterInfo {
+        let mut response = ClusterInfo {
             token: self.past.token.max(self.seeds.largest_token()),
             unix_us: self.clock.unix_us(now),
-            lease_left: info.lease_left.max(self.past.leases_end.since(now)),
-            ..info
-        }
+            lease_left: self.past.leases_end.since(now),
+            ..self.seeds.describe(asked, None)
+        };
+        self.seeds.show_rivals(&mut response, asker);
+        response
     }
 
     /// Sends `recipient` a join request that gives `seeds` as our seed list.

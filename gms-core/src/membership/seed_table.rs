@@ -314,11 +314,8 @@ impl SeedTable {
             return;
         }
         let is_distant = is_ours && !is_near;
-        let is_rival = if is_distant {
-            self.stance(info) != Stance::Ignore
-        } else {
-            is_ours && self.stops_founding(info)
-        };
+        let is_in_rival_cluster = is_distant && self.stance(info) != Stance::Ignore;
+        let is_rival = is_in_rival_cluster || (is_ours && self.stops_founding(info));
         let seed = self.polled_mut().nth(seat_of(info.asked));
         let Some(seed) = seed.filter(is_new) else { return };
         // Another replica may have this address by now, and it inherits nothing.
@@ -548,13 +545,9 @@ impl SeedTable {
         (seed.is_reported && !was_notified).then(|| (seed.name.clone(), seed.answer.clone()))
     }
 
-    /// Builds our discovery response. The caller fills in the token, the clock and its own past's leases.
+    /// Builds our discovery response. The caller fills in the token, the clock and the lease.
     pub(crate) fn describe(&self, asked: Asked, membership: Option<Membership>) -> ClusterInfo {
-        let is_free = membership.is_none();
-        // Without the seat, its peers don't offer themselves to a founder.
-        let stays_out = is_free && self.own_rivals().next().is_some();
-        let seat = if stays_out { None } else { self.own_seat() };
-        let lease_left = if is_free { self.leases_of_rivals() } else { Duration::ZERO };
+        let seat = self.own_seat();
         ClusterInfo {
             cluster_name: self.cluster_name.clone(),
             sender: self.me,
@@ -563,7 +556,7 @@ impl SeedTable {
             seeds: self.list.clone(),
             token: Token::NONE,
             unix_us: 0,
-            lease_left,
+            lease_left: Duration::ZERO,
             membership,
         }
     }

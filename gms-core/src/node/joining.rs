@@ -23,7 +23,7 @@ impl Node {
                     DatagramBody::FindCoordinator { asker, asked, cluster_name, seeds, padding }
                         if joining.joiner.seeds.may_answer((&cluster_name, &seeds), padding) =>
                     {
-                        let info = Box::new(joining.joiner.describe(self.now, asked));
+                        let info = Box::new(joining.joiner.describe(self.now, asked, &seeds));
                         self.out.datagram_to(from, asker.short(), DatagramBody::Coordinator(info));
                         let Joiner { seeds: table, timing, .. } = &mut joining.joiner;
                         table.handle_caller(
@@ -87,8 +87,8 @@ impl Node {
                 joining.handle_own_question(self.now, asked, &mut self.out);
             }
             FrameBody::FindCoordinator { asker, asked, seeds, .. } => {
+                let info = joining.joiner.describe(self.now, asked, &seeds);
                 joining.joiner.seeds.note_asker(self.now, seeds);
-                let info = joining.joiner.describe(self.now, asked);
                 self.out.reply(reply, asker.short(), FrameBody::Coordinator(info));
             }
             FrameBody::Coordinator(info) => {

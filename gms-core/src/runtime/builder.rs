@@ -145,7 +145,7 @@ impl Builder {
         self
     }
 
-    /// Tells members apart that have one [`state_home`](Self::state_home), cluster, name and list of seeds.
+    /// Tells members beyond loopback apart that have one [`state_home`](Self::state_home), cluster, name and list of seeds.
     pub fn state_label(mut self, label: String) -> Self {
         self.state_label = Some(label);
         self
@@ -616,12 +616,12 @@ impl Builder {
             return None;
         }
         let (home, name) = (self.state_home.as_ref()?, setup.name.as_ref()?);
-        let mut dir = DefaultDir::new(home, &setup.config, name, self.state_label.as_deref());
         if is_on_loopback {
-            // Only members beyond loopback have left such a directory.
-            dir.unlabelled = None;
+            // A trial must not share its state with the host's real member, nor take that over.
+            let dir = DefaultDir::new(home, &setup.config, name, Some(&bound.to_string()));
+            return Some(dir.without_takeover());
         }
-        Some(dir)
+        Some(DefaultDir::new(home, &setup.config, name, self.state_label.as_deref()))
     }
 
     /// Parses and validates the settings. The result still has the placeholder address. Also returns

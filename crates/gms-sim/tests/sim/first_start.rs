@@ -199,6 +199,12 @@ fn a_rollback_founds_no_second_cluster() {
         world.pass(T);
         roll_back(world, &[0, 1]);
     });
+    // Host 2 has a third list.
+    assert_needs(Planted::StayingOutStopsNobody, |world| {
+        move_voters(world);
+        restart_with(world, 2, &[2, 7, 8]);
+        roll_back(world, &[0, 1]);
+    });
 }
 
 #[test]
@@ -207,13 +213,27 @@ fn voters_say_why_they_wait_after_a_rollback() {
     move_voters(&mut world);
     roll_back(&mut world, &[0, 1, 2]);
     world.pass(T * 3);
-    assert_says(&mut world, 0, "a working cluster with other voters keeps 10.0.0.2:7790 out");
+    assert_says(&mut world, 0, "a cluster with other voters keeps 10.0.0.2:7790 out");
     assert_says(&mut world, 2, "`--join 10.0.0.2:7790,10.0.0.3:7790,10.0.0.4:7790`");
 
     world.each([3, 4], |host| Fault::Down { host });
     world.pass(T * 8);
     assert_says(&mut world, 2, "only if that cluster is off for good, restart this member");
     world.inflict(restart(2));
+    world.wait(T * 4, |world| world.has_lease(0));
+}
+
+//= docs/protocol.md#st-25
+#[test]
+fn no_cluster_waits_for_its_own_past() {
+    let mut world =
+        World::new(Scenario { rejoin: true, ..plain(0, 5, 5) }, Vec::new()).expect("a valid scenario");
+    keep_state(&mut world);
+    // Host 4 stays out for this cluster, and never hears from host 3 again.
+    restart_with(&mut world, 4, &[4, 7, 8]);
+    world.pass(T * 2);
+    world.inflict(Fault::Down { host: 3 });
+    world.each(0..3, restart);
     world.wait(T * 4, |world| world.has_lease(0));
 }
 
@@ -237,12 +257,25 @@ fn a_stranger_at_a_voters_address_adds_no_wait() {
 
 //= docs/protocol.md#st-24
 #[test]
-fn a_stale_worker_holds_no_founding_up() {
+fn a_stale_worker_is_named() {
     let mut world = site();
     world.each(0..2, |host| Fault::Crash { host });
     [2, 4, 5].into_iter().for_each(|host| restart_with(&mut world, host, &[2, 4, 5]));
-    world.wait(T * 4, |world| owners(world) == 1 && world.has_lease(4));
-    assert!(!world.has_lease(3));
+    world.pass(T * 6);
+    assert_says(&mut world, 2, "still runs at 10.0.0.3:7790");
+    assert_says(&mut world, 4, "no vote comes from 10.0.0.2:7790");
+    restart_with(&mut world, 3, &[2, 4, 5]);
+    world.wait(T * 4, |world| world.is_whole(4));
+}
+
+/// The worker sees the same as beside two dead voters.
+//= docs/protocol.md#st-24
+#[test]
+fn a_worker_behind_a_cut_stops_a_founding() {
+    assert_needs(Planted::CallersAreIgnored, |world| {
+        world.inflict(Fault::Partition { groups: vec![Vec::new(), vec![2, 3, 4, 5]] });
+        [2, 4, 5].into_iter().for_each(|host| restart_with(world, host, &[2, 4, 5]));
+    });
 }
 
 #[test]

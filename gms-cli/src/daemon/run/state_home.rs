@@ -29,17 +29,16 @@ pub(super) fn add_to(builder: Builder, args: &RunArgs) -> Builder {
         return builder;
     }
     let builder = builder.state_home(FOLDER.clone());
-    // One `--join` and one name mean one member. Without `--join`, each address is a cluster of its own.
-    if args.join.is_empty() { builder.state_label(place_as_given(args)) } else { builder }
+    // One `--join` and one name mean one member. Without `--join`, each port is a cluster of its own.
+    if args.join.is_empty() { builder.state_label(port_as_given(args).to_string()) } else { builder }
 }
 
-/// Returns `--bind`. The address that it leads to may change at each start.
-fn place_as_given(args: &RunArgs) -> String {
+/// Returns the port of `--bind`. Its address is no label, because DHCP or a new container may change that.
+fn port_as_given(args: &RunArgs) -> u16 {
     match &args.bind {
-        None => DEFAULT_PORT.to_string(),
-        Some(Place::At(bind)) if bind.addr.ip().is_unspecified() => bind.addr.port().to_string(),
-        Some(Place::At(bind)) => bind.addr.to_string(),
-        Some(Place::On(network)) => network.to_string(),
+        None => DEFAULT_PORT,
+        Some(Place::At(bind)) => bind.addr.port(),
+        Some(Place::On(network)) => network.port().unwrap_or(DEFAULT_PORT),
     }
 }
 

@@ -219,7 +219,7 @@ fn a_free_process_says_what_it_knows() {
     joining.joiner.clock = WallClock::new(9_000_000, at(START));
     let info = answer(stranger(1), 2, 990);
     let (token, unix_us, lease_left) = (Token(70), 10_000_000, Duration::from_secs(3));
-    let said = joining.joiner.describe(at(2_000), info.asked);
+    let said = joining.joiner.describe(at(2_000), info.asked, &info.seeds);
     assert_eq!(said, ClusterInfo { token, unix_us, lease_left, ..info });
     let named = answer(ClusterInfo { token: Token(80), ..stranger(0) }, 0, START);
     joining.joiner.seeds.note_request(named.asked);

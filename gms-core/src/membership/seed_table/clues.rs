@@ -94,13 +94,13 @@ impl SeedTable {
         let rivals = self.polled().filter(|seed| seed.is_rival);
         let (recent, silent): (Vec<_>, Vec<_>) =
             rivals.partition(|it| now.since(it.responded_at) <= KNOWN_FOR);
-        let (old_voters, staying_out): (Vec<_>, Vec<_>) =
-            recent.into_iter().partition(|it| it.distant.is_some());
+        let stays_out = |seed: &&Seed| seed.last_response().is_some_and(ClusterInfo::stays_out);
+        let (staying_out, old_members): (Vec<_>, Vec<_>) = recent.into_iter().partition(stays_out);
         if !staying_out.is_empty() {
             return Some(founding::voters_stay_out(&names(&staying_out)));
         }
-        if let Some(heard) = old_voters.iter().find_map(|seed| seed.distant.as_deref()) {
-            return Some(founding::old_voters_run(&names(&old_voters), &self.list, &heard.info.seeds));
+        if let Some(info) = old_members.iter().find_map(|seed| seed.last_response()) {
+            return Some(founding::old_members_run(&names(&old_members), &self.list, &info.seeds));
         }
         (!silent.is_empty()).then(|| founding::rivals_are_silent(&names(&silent)))
     }

@@ -6,10 +6,9 @@
 //! A list that has worked may have been retired since, and a majority of it may know nothing of that. But a
 //! voter that the present cluster still polls does know. It stays out, and tells the others, who then wait too.
 
-use std::time::Duration;
-
 use crate::event::Warning;
 use crate::message::ClusterInfo;
+use crate::seeds::SeedList;
 use crate::seeds::founders::{ENTRIES_MIN, Founders};
 
 use super::SeedTable;
@@ -46,27 +45,30 @@ impl SeedTable {
         self.founders().are(count, self.list.len())
     }
 
-    /// Returns the last responses of the rivals that are in another cluster themselves.
-    pub(super) fn own_rivals(&self) -> impl Iterator<Item = &ClusterInfo> {
-        let rivals = self.polled().filter(|seed| seed.is_rival);
-        rivals.filter_map(|seed| seed.distant.as_deref()).map(|heard| &heard.info)
-    }
-
-    /// Returns the `lease_left` by which a free voter says that it stays out for a working cluster.
+    /// Changes a free voter's response to a process with the list `asker`, if a rival keeps this voter out.
     //= docs/protocol.md#st-25
-    pub(super) fn leases_of_rivals(&self) -> Duration {
-        planted!(StayingOutStopsNobody => return Duration::ZERO);
-        // If a voter passed on what another has told it, the two would keep each other out for ever.
-        let has_seen_one = self.own_rivals().any(ClusterInfo::is_working);
-        if has_seen_one && self.own_seat().is_some() { ClusterInfo::LEASE_LEFT_MAX } else { Duration::ZERO }
+    pub(crate) fn show_rivals(&self, response: &mut ClusterInfo, asker: &SeedList) {
+        // Replicas have their own rules for founding.
+        if response.seat.is_none() || asker.has_personal_seat() {
+            return;
+        }
+        let rivals = self.polled().filter(|seed| seed.is_rival).filter_map(|seed| seed.distant.as_deref());
+        // The asker's own cluster is no reason for it to wait.
+        for rival in rivals.filter(|heard| !heard.info.seeds.is_near(asker)) {
+            // Without the seat, the other entries of a new list don't offer themselves to a founder.
+            response.seat = None;
+            planted!(StayingOutStopsNobody => continue);
+            // If a voter passed on what another has told it, the two would keep each other out for ever.
+            if rival.info.is_working() {
+                response.lease_left = ClusterInfo::LEASE_LEFT_MAX;
+            }
+        }
     }
 
-    /// Whether a response is from a voter of our list that stays out for a working cluster.
+    /// Whether a response is from an entry of our list that stays out for a working cluster.
     //= docs/protocol.md#st-25
     pub(super) fn stops_founding(&self, info: &ClusterInfo) -> bool {
-        let is_listed = seat_of(info.asked) < self.seeds.len();
-        // With a distant list, it may stay out for our own cluster.
-        info.stays_out() && is_listed && info.seeds.is_near(&self.list)
+        info.stays_out() && seat_of(info.asked) < self.seeds.len()
     }
 
     /// Returns a warning if this member is one of one or two voters, which could not found their cluster again.

@@ -131,6 +131,11 @@ impl Seed {
         self.led_back.is_some() && self.led_back > self.led_elsewhere
     }
 
+    /// Returns the last response with our cluster's name, whatever its list.
+    pub(super) fn last_response(&self) -> Option<&ClusterInfo> {
+        self.heard.as_ref().or(self.distant.as_deref()).map(|heard| &heard.info)
+    }
+
     /// Whether a process has responded to a request sent within `span`.
     pub(super) fn has_responded(&self, now: Timestamp, span: Duration) -> bool {
         self.responder.is_some_and(|responder| now.since(responder.asked) <= span)

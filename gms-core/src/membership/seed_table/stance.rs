@@ -39,7 +39,7 @@ enum QuestionSource {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Condition {
     Working,
-    /// It has several voters, and works again once a majority is back. The responder is one of them.
+    /// It has several voters, and works again once a majority is back.
     Broken,
     /// The responder is in none, or can't speak for it.
     Unknown,
@@ -132,10 +132,10 @@ fn condition(source: QuestionSource, info: &ClusterInfo) -> Condition {
     if info.is_working() {
         return Condition::Working;
     }
-    // A member without a vote brings no majority back, however long it runs.
+    // Even a member without a vote counts: it can't tell dead voters from a majority behind a cut.
     let is_voter = has_seat || info.stays_out();
-    let has_had_cluster = info.membership.is_some() || info.seeds.is_decided();
-    if is_voter && has_had_cluster && !has_sole_voter { Condition::Broken } else { Condition::Unknown }
+    let has_had_cluster = info.membership.is_some() || (is_voter && info.seeds.is_decided());
+    if has_had_cluster && !has_sole_voter { Condition::Broken } else { Condition::Unknown }
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const HANGS: &str = "its disk does not answer";
 pub(in crate::runtime) struct DefaultDir {
     pub(in crate::runtime) path: PathBuf,
     /// The same without the label, as 0.2.0 named it. The member moves it to `path`, unless that exists.
-    pub(in crate::runtime) unlabelled: Option<PathBuf>,
+    unlabelled: Option<PathBuf>,
     cluster: String,
 }
 
@@ -42,6 +42,10 @@ impl DefaultDir {
             None => (path_of(&key), None),
         };
         Self { path, unlabelled, cluster: cluster_name.clone() }
+    }
+
+    pub(in crate::runtime) fn without_takeover(self) -> Self {
+        Self { unlabelled: None, ..self }
     }
 
     /// Opens the directory for a start. Also returns the text of its file of drains.
@@ -91,7 +95,7 @@ pub(in crate::runtime) fn create(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let mode = fs::metadata(dir)?.mode();
     if mode & 0o022 != 0 {
-        return refuse("other users may write to it");
+        return refuse("other users may write to it, which chmod 700 would end");
     }
     if mode & 0o077 != 0 {
         fs::set_permissions(dir, Permissions::from_mode(0o700))?;

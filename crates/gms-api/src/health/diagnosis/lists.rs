@@ -26,7 +26,13 @@ pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let effect = String::from("If those voters start while they are cut off, they found a second cluster.");
     let voters = Vec::from_iter(facts.seeds.seeds.iter().map(|seed| seed.name.as_str())).join(",");
     let order = if outdated.len() > 1 { ", one at a time," } else { "" };
-    let next =
-        format!("restart {}{order} with `--join {voters}`; {CHANGE_VOTERS}", some(outdated.into_iter()));
+    // So few voters found no cluster unless they confirm their number.
+    let count = facts.seeds.seeds.len();
+    let confirmation =
+        if count < 3 { format!(", and a voter also with --voters {count}") } else { String::new() };
+    let next = format!(
+        "restart {}{order} with `--join {voters}`{confirmation}; {CHANGE_VOTERS}",
+        some(outdated.into_iter())
+    );
     grouping.add((summary, vec![effect], next), |it| it.is(&["distant_join", "outdated_seeds"]));
 }

@@ -291,8 +291,11 @@ pub(super) fn answer(args: &RunArgs, question: &Question, seed: &Seed, heard: &H
         return Finding::new(Grade::Warning, about, what, "synchronise the clocks, with chrony for example");
     }
     if info.stays_out() {
-        let what = format!("answers over {protocols}, but stays out for a working cluster with other voters");
-        return problem(what, String::from("use the --join that gms status names on that host"));
+        let what = format!("answers over {protocols}, but stays out for a cluster with other voters");
+        return problem(
+            what,
+            String::from("follow gms status there; if that names another --join, use it here too"),
+        );
     }
     if seed.seat == Some(Seat::Vacant) && info.membership.is_none() {
         let what = format!("answers over {protocols}, but has not joined the running cluster");
