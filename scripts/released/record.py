@@ -208,7 +208,9 @@ def plain_files() -> None:
     for name in "scenario.toml", "replicas.toml":
         write(name, gms(f"simulate --print-scenario --scenario {name}", cwd=FOLDER))
 
-    offered = set(re.findall(r"(?m)^#? ?(\w+) =", gms("config init")))
+    # The keys of a service's table are in services.toml.
+    settings, _ = gms("config init").split("[service.")
+    offered = set(re.findall(r"(?m)^#? ?(\w+) =", settings))
     filled = set(re.findall(r"(?m)^(\w+) =", (FOLDER / "settings.toml").read_text()))
     assert offered and offered <= filled, f"fill in {offered - filled} in {FOLDER}/settings.toml"
 
@@ -243,6 +245,7 @@ def seeds() -> None:
     ready(3)
     until_written("three/seeds", "stamp")
     write("seeds", Path("three/seeds").read_text())
+    write("join.gms", Path("three/join.gms").read_text())
     kill(*voters)
 
     member("a", 1, "--join 127.0.0.1:11001 --state-dir sole")
@@ -276,7 +279,6 @@ def history() -> None:
     token_file("token")
     a = member("a", 1, f"{flags} {files} --trace a.jsonl")
     b = member("b", 2, f"{flags} --trace b.jsonl --health-cmd 'test -e healthy' --health-interval 200ms")
-    ready(2)
     c = member("c", 3, flags)
     ready(3)
     for code in 3, 0:
@@ -405,7 +407,50 @@ def replicas() -> None:
     write("replicas.json", lines(answers))
 
 
-PARTS = {it.__name__: it for it in (plain_files, crontabs, seeds, history, state, replicas)}
+def drains() -> None:
+    process = member("a", 1, f"--config {FOLDER}/services.toml --state-dir drained")
+    ready(1)
+    gms(f"drain web --wait {at()}")
+    gms(f"drain --wait {at()}")
+    kill(process)
+    write("drains.gms", Path("drained/drains.gms").read_text())
+
+
+def default_directories() -> None:
+    """Leaves the directories of a host without --join, and of two among three voters."""
+    gms("keygen --out gms.key")
+
+    def start(name: str, n: int, flags: str, home: str = "home") -> Process:
+        # A member that is bound to loopback has no such directory.
+        addresses = f"--bind 0.0.0.0:1100{n} --advertise 127.0.0.1 --http 127.0.0.1:1200{n}"
+        line = f"run --name {name} --cluster stored --key gms.key --member-timeout 3s {addresses} {flags}"
+        os.environ["XDG_STATE_HOME"] = os.path.abspath(home)
+        return spawn(line)
+
+    def pause_and_drain(members: list[Process], size: int) -> None:
+        ready(size)
+        run_and_pause("paused", "0 3 * * *")
+        gms(f"drain --wait {at()}")
+        # No command waits for this disk.
+        time.sleep(3)
+        kill(*members)
+
+    pause_and_drain([start("sole", 1, f"--voters 1 {token_file('token')}")], 1)
+    join = f"--join {THREE}"
+    voters = [
+        start("a", 1, f"{join} {token_file('token')}"),
+        start("b", 2, join),
+        start("c", 3, join, "lost"),
+    ]
+    pause_and_drain(voters, 3)
+    del os.environ["XDG_STATE_HOME"]
+    keep_folder("home", "home")
+
+
+PARTS = {
+    it.__name__: it
+    for it in (plain_files, crontabs, seeds, history, state, replicas, drains, default_directories)
+}
 
 
 def copy_inputs() -> None:

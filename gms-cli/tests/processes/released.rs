@@ -5,6 +5,7 @@
 
 mod clients;
 mod crontabs;
+mod default_dir;
 mod durable;
 mod files;
 mod flags;

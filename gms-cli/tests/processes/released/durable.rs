@@ -61,8 +61,7 @@ impl Jobs {
     fn start(program: &str, prefix: &str) -> Self {
         let flags = "--durable-schedules --member-timeout 3s --time-zone UTC --crontab-name all --log error";
         let mut cluster = Cluster::new(3);
-        // With the release's default, it may have the output of this build's runs.
-        cluster.flags = format!("{flags} --operators everyone --join {prefix}{}", cluster.addrs.join(","));
+        cluster.flags = format!("{flags} --join {prefix}{}", cluster.addrs.join(","));
         cluster.dir.write_with_mode(
             "crontab",
             0o600,

@@ -45,6 +45,40 @@ fn stored_seeds_win(file: &str) {
 }
 
 #[test]
+fn the_stored_join_still_refuses_a_foreign_one() {
+    for release in since("0.2.0") {
+        let dir = tempfile::tempdir().unwrap();
+        for file in ["seeds", "join.gms"] {
+            dir.write(file, recorded(release, file));
+        }
+        // A directory without a stored --join would accept this one.
+        let mut run = alone(&format!("--cluster stored --join {} --state-dir", free_addr()));
+        says(run.arg(dir.path()), 2, "restore 127.0.0.1:11001, 127.0.0.1:11002, 127.0.0.1:11003;");
+    }
+}
+
+#[test]
+fn stored_drains_go_on() {
+    for release in since("0.2.0") {
+        let dir = tempfile::tempdir().unwrap();
+        for file in ["drains.gms", "services.toml"] {
+            dir.write_with_mode(file, 0o600, recorded(release, file));
+        }
+        let member = Member::spawn("a", alone("--config services.toml --state-dir .").current_dir(&dir));
+        member.wait_answer("GET /v1/members/a", |me| me["drains"] == true);
+        // Without the host's drain, the service's own shows.
+        stdout(command("undrain --at").arg(&member.http));
+        member.wait_answer("GET /v1/members/a", |me| {
+            let state = |name: &str| {
+                let service = me["services"].as_array()?.iter().find(|it| it["name"] == name)?;
+                service["state"].as_str()
+            };
+            state("api") == Some("serving") && state("web") == Some("draining")
+        });
+    }
+}
+
+#[test]
 fn a_state_directory_opens_with_its_snapshot_and_its_runs() {
     each_since("0.1.3", state_opens);
 }
@@ -84,6 +118,18 @@ fn state_opens(release: Release) {
     let after = until("a run", || job("tick")["progress"].take(), has_run);
     assert!(after["missed"].as_u64() > before["missed"].as_u64(), "{after}");
     assert_eq!(after["from_ms"], before["from_ms"]);
+}
+
+#[test]
+fn a_state_directory_keeps_its_history() {
+    for release in since("0.2.0") {
+        let text = recorded(release, "state/history");
+        let events = serde_json::Deserializer::from_str(&text).into_iter::<Value>().map(Result::unwrap);
+        let views = events.filter(|event| event["event"] == "view_installed");
+        let tokens: Vec<_> = views.map(|view| json!({ "token": view["token"] })).collect();
+        let (_dir, member) = open_state(release);
+        assert_kept("history", &json!({ "views": tokens }), &member.get("/v1/history"));
+    }
 }
 
 #[test]

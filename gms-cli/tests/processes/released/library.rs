@@ -1,4 +1,4 @@
-//! The Rust names for which the manual of 0.1.11 sends its readers to the rustdoc.
+//! The Rust names for which the manual of 0.2.0 sends its readers to the rustdoc.
 //!
 //! Nothing here runs. This file stops compiling when one of them goes, or changes its signature.
 //! `scripts/released.sh rust` covers the names that the manual shows.
@@ -9,6 +9,7 @@ use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::os::fd::{BorrowedFd, OwnedFd};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -23,7 +24,9 @@ use gms_core::transport::{
     CertificateStatus, CheckHandle, Destination, Incoming, NoProof, Outgoing, ProbeReply, SendFailure,
     TransportError, TransportStats, Watch, WatchEnd, WatchReport,
 };
-use gms_core::{Advertise, Builder, EventStream, Gms, MemberId, Network, Reunite, StartError, Transport};
+use gms_core::{
+    Advertise, Builder, EventStream, Gms, MemberId, NamedService, Network, Reunite, StartError, Transport,
+};
 use gms_net::watch::{self, Handshake, ResetOnDrop, Responder, Sharing};
 use gms_quic::{Identity, QuicBuilder, QuicTransport};
 use gms_udp::{KeyRing, UdpBuilder, UdpTransport};
@@ -46,16 +49,19 @@ async fn member_settings(time: Duration, addr: SocketAddr) -> Result<(Gms, Event
         .timing(any::<TimingOverrides>())
         .tag("key", "value")
         .reports_health()
+        .service(NamedService::new("name").port(1_u16).reports_health())
         .seat("seat")
         .seat_addr(addr)
         .token_file("path")
         .state_dir("path")
+        .state_home(any::<PathBuf>())
         .durable_schedules(true)
         .join_timeout(time)
         .leave_timeout(time)
         .rejoin(true)
         .advertise(any::<Advertise>())
         .advertise_on(any::<Network>())
+        .advertise_name(any())
         .prefer_ipv4(true)
         .raise_seed_priority(true)
         .event_capacity(1_usize)
@@ -72,6 +78,7 @@ async fn udp_settings(share: fn(BorrowedFd<'_>) -> io::Result<()>) -> Result<(),
         .send_buffer(1_usize)
         .advertise(any::<Endpoint>())
         .keys(any::<KeyRing>())
+        .insecure(true)
         .limits(any::<gms_udp::Limits>())
         .share_watches(share);
     let _: UdpTransport = builder.bind("address").await?;
@@ -82,6 +89,7 @@ async fn udp_settings(share: fn(BorrowedFd<'_>) -> io::Result<()>) -> Result<(),
 async fn quic_settings(share: fn(BorrowedFd<'_>) -> io::Result<()>) -> Result<(), gms_quic::BindError> {
     let builder: QuicBuilder = QuicTransport::builder("cluster")
         .identity(any::<Identity>())
+        .insecure(true)
         .member_timeout(any::<Duration>())
         .spare_sockets(true)
         .receive_buffer(1_usize)
@@ -196,6 +204,8 @@ async fn client_requests(client: &Client) -> Result<(), client::Error> {
     let _: api::Left = client.leave().await?;
     let _: api::MemberAccepted = client.drain().await?;
     let _: api::MemberAccepted = client.undrain().await?;
+    let _: api::MemberAccepted = client.drain_service("").await?;
+    let _: api::MemberAccepted = client.undrain_service("").await?;
     let _: api::MoveAccepted = client.move_role("", "").await?;
     let _: api::TagsAccepted = client.change_tags(any::<api::TagsRequest>()).await?;
     let _: api::LimitAccepted = client.limit_wire_version(any::<Option<u8>>()).await?;

@@ -8,8 +8,9 @@ use regex::Regex;
 
 use super::*;
 
-/// Recorded fields and defaults that may be missing. The README of the records gives the reasons.
-const RETIRED: [&str; 2] = [".http_token", "--operators(default=everyone)"];
+/// Recorded fields and defaults that may be missing, such as `.old_field` or `--flag(default=old)`. The README of
+/// the records gives the reason for each.
+const RETIRED: &[&str] = &[];
 
 /// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
 #[derive(Default)]

@@ -36,19 +36,15 @@ fn every_kind_of_message_has_its_golden_bytes() {
 
 /// A release's record has the golden bytes as it had them. No test writes that file.
 ///
-/// Releases before 0.1.11 keep only their values, which state directories may hold.
+/// Releases before the newest keep only their values, which state directories may hold.
 fn assert_released_bytes_remain(release: gms_lab::Release, actual: &str) {
     let record = format!("{}/wire.txt", release.folder());
     let released = std::fs::read_to_string(&record).expect(&record);
     // The reader of a value ignores what follows it, so a value may grow at its end. A message may not.
     let is_kept = |old: &str, new: &str| new == old || old.starts_with("value ") && new.starts_with(old);
-    // 0.1.11 has examples of its lower wire versions too. Notes have the same bytes after the version.
+    // Releases before 0.2.0 give this value another name.
     let released = released.replace(" row-schedule-2 ", " row-schedule-3 ");
-    let raised = released.lines().map(|line| match line.rsplit_once(" 03") {
-        Some((name, rest)) if name.starts_with("note ") => format!("{name} 04{rest}"),
-        _ => line.to_owned(),
-    });
-    let lost: Vec<_> = raised.filter(|old| !actual.lines().any(|new| is_kept(old, new))).collect();
+    let lost: Vec<_> = released.lines().filter(|old| !actual.lines().any(|new| is_kept(old, new))).collect();
     assert!(!released.is_empty(), "{record} is empty");
     assert!(
         lost.is_empty(),

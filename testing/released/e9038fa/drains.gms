@@ -1,0 +1,3 @@
+member a
+service web
+host

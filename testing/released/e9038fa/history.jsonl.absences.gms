@@ -1,0 +1,11 @@
+{"at_us":1713172401312935,"member":"b","addr":"127.0.0.1:11002","state":{"out":"unchecked"},"is_late":true}
+{"at_us":1713172401321861,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1713172414728872,"member":"b","addr":"127.0.0.1:11002","state":{"out":"failing"},"is_late":false}
+{"at_us":1713172415123769,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1713172415172400,"member":"b","addr":"127.0.0.1:11002","state":{"out":"draining"},"is_late":false}
+{"at_us":1713172415246789,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1713172416751113,"member":"b","addr":"127.0.0.1:11002","state":{"out":"quiet"},"is_late":false}
+{"at_us":1713172416790947,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1713172419048642,"member":"b","addr":"127.0.0.1:11002","state":{"out":"bad_link"},"is_late":false}
+{"at_us":1713172422553151,"member":"b","addr":"127.0.0.1:11002","state":"serving","is_late":false}
+{"at_us":1713172422585054,"member":"c","addr":"127.0.0.1:11003","state":{"out":"removed"},"is_late":false}

@@ -1,0 +1,2 @@
+member sole
+host
