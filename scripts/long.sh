@@ -343,6 +343,7 @@ releases() {
 # The programs of the newest release's manual, on today's crates and clients.
 old_programs() {
     compile
+    released
     ! wanted "old_programs: Rust" || step 30m "compile the release's Rust programs" scripts/released.sh rust --no-run
     step 10m "old_programs: Rust" scripts/released.sh rust -- --include-ignored --skip=addresses::{ipv6,both_families}
     python_step 10m "old_programs: clients" scripts/released.sh clients "$gms"

@@ -7,7 +7,8 @@
 #                                     tests. The flags are those of `cargo test`.
 #   scripts/released.sh clients GMS [FLAG…]
 #                                     runs its examples and conformance suite on today's clients and the program GMS;
-#                                     needs Go, Java and Node.js too. The flags are those of that suite.
+#                                     needs Go, Java and Node.js too. The flags are those of that suite. Some of
+#                                     its cases need GMS_RELEASED, the path that `build` prints.
 #
 # A release never changes, so its programs stay in ${XDG_CACHE_HOME:-~/.cache}/gms-ci.
 
@@ -93,11 +94,6 @@ rust_programs() {
     cp "$root/Cargo.lock" .
     mkdir src tests
 
-    # One break is intended: a program drives an `Engine` instead of a `Node`. This page and this example drive a `Node`.
-    rm release/docs/guide/extending.md
-    mv release/gms-core/examples/drive .
-    printf '[features]\ndrive = []\n[[example]]\nname = "drive"\npath = "drive/main.rs"\nrequired-features = ["drive"]\n' >>Cargo.toml
-
     # Rustdoc compiles the code blocks of each page, and runs those that have a `main`, unless they say `no_run`.
     for page in release/README.md release/docs/{guide,reference}/*.md; do
         grep -q '^ *```rust' "$page" || continue
@@ -108,33 +104,18 @@ rust_programs() {
 
     # The others are tools for the developers of GMS: `seal`, and those of the simulator and the sentinel.
     rm release/gms-udp/examples/seal.rs
-    for example in release/gms-{conformance,core,http,quic,udp}/examples/{*.rs,*/main.rs}; do
+    for example in release/{gms-{core,quic,udp},crates/gms-{conformance,http}}/examples/{*.rs,*/main.rs}; do
         [ -e "$example" ] || continue
         printf '[[example]]\nname = "%s"\npath = "%s"\n' "$(basename "${example%/main.rs}" .rs)" "$example"
     done >>Cargo.toml
     # The release's own tests run them as processes. Those of `tcp` also call `gms_conformance::suite!`.
     printf '#[path = "../release/%s"]\nmod %s;\n' >tests/examples.rs \
-        gms-conformance/tests/support/processes.rs processes \
+        crates/gms-conformance/tests/support/processes.rs processes \
         gms-udp/tests/udp/examples.rs udp \
         gms-quic/tests/quic/example.rs quic \
-        gms-conformance/tests/suite/tcp.rs tcp
+        crates/gms-conformance/tests/suite/tcp.rs tcp
 
     cargo test --offline "$@"
-    expect_broken_drive
-}
-
-# The release's example `drive` must fail to compile, and miss no import but those from `protocol`.
-expect_broken_drive() {
-    local said missing
-    if said=$(cargo build --offline --color never --example drive --features drive 2>&1); then
-        echo "the release's example drive compiles, but docs/upgrades.md says that it doesn't" >&2
-        exit 1
-    fi
-    missing=$(grep '^error\[E0432\]' <<<"$said" | grep -o 'gms_core::[A-Za-z_:]*' || true)
-    if [ -z "$missing" ] || grep -qv '^gms_core::protocol::' <<<"$missing"; then
-        printf '%s\n' "$said" "the release's example drive breaks in another way than docs/upgrades.md says" >&2
-        exit 1
-    fi
 }
 
 # java_classes LIBRARY: compiles it, and prints the folder of its classes.
@@ -153,8 +134,6 @@ client_programs() {
     local old new
     unpack "$scratch/release"
     cd "$scratch/release/clients"
-    # Its suite would take this for the path of a much older release.
-    unset GMS_RELEASED
 
     export PYTHONPATH=$root/clients/python/src
     code_block python python/README.md >main.py

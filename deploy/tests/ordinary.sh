@@ -34,13 +34,6 @@ bootstrap_once() { [ -e bootstrapped ] || { on 1 eventually gms bootstrap && tou
 
 copy_secrets() { install -o "$1" -m 600 /mnt/{gms.key,ca.pem,m.pem,m.key} .; }
 
-# confirm_voters BUILD FILE: gives the file the row's `voters`, unless that build would refuse the setting.
-confirm_voters() {
-    ((VOTERS)) || return 0
-    sed -i '/^voters = /d' "$2"
-    [[ $("/mnt/$1/gms" --version) = "gms 0.1."* ]] || echo "voters = $VOTERS" >>"$2"
-}
-
 if $PACKAGE; then
     AT=unix:/run/gms/gms.sock
 
@@ -60,7 +53,7 @@ if $PACKAGE; then
         systemctl daemon-reload
     }
     # The package restarts what runs.
-    upgrade() { confirm_voters "$1" /etc/gms/gms.toml; dpkg --install "/mnt/$1/gms.deb"; }
+    upgrade() { dpkg --install "/mnt/$1/gms.deb"; }
     start_member() { systemctl enable --now --no-block gms; }
     start_jobs() { systemctl enable --now --no-block gms-cron gms-job@service; }
     stop_all() { systemctl stop gms-cron gms-job@service gms; }
@@ -70,12 +63,11 @@ else
 
     set_up() {
         ln -s "/mnt/$1" bin
-        confirm_voters "$1" gms.toml
         copy_secrets root
         mkdir ran
         echo "@every 5s $SCHEDULED" >crontab
     }
-    upgrade() { stop_all; confirm_voters "$1" gms.toml; ln -sfn "/mnt/$1" bin; }
+    upgrade() { stop_all; ln -sfn "/mnt/$1" bin; }
     # spawn NAME COMMAND…: runs the command in the background.
     spawn() {
         "${@:2}" >>"$1.log" 2>&1 &

@@ -107,12 +107,14 @@ class Site(ABC):
         shutil.copytree(builds, self.folder, copy_function=os.link, dirs_exist_ok=True)
         for host in self.hosts:
             settings = {**self.own_settings(host), **SECRETS[self.row.transport], **self.row.settings}
+            if self.row.voters:
+                settings["voters"] = self.row.voters
             text = "".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items() if value != "")
             (self.home(host) / "gms.toml").write_text(Template(text).substitute(N=host))
 
     def sh(self, host: int, script: str) -> "subprocess.CompletedProcess[str]":
         variables = [PATH, "HOME=/srv", f"N={host}", f"PACKAGE={json.dumps(self.row.package)}"]
-        variables += [f"FLAGS={self.row.flags}", f"VOTERS={self.row.voters}"]
+        variables += [f"FLAGS={self.row.flags}"]
         # Linux shares the processor among sessions. In just one, all hosts would starve beside a compiler.
         shell = ["setsid", "--wait", "bash", "-ec", f"exec 2>&1; . /mnt/ordinary.sh\n{script}"]
         return attempt(*self.enter(host), "env", "-i", *variables, *shell)

@@ -127,7 +127,7 @@ class Defaults(OneHost):
         host.sh("cp /run/good.toml /etc/gms/gms.toml; dpkg-reconfigure gms")
         self.until(lambda: host.show("gms", "MainPID") not in (before, "0"))
 
-    def test_an_upgrade_closes_open_access_and_keeps_units(self) -> None:
+    def test_an_upgrade_adds_no_operators_and_keeps_units(self) -> None:
         self.offer_release()
         # A host that was first installed with 0.1.3 has no such line.
         self.install("old.deb").sh("sed -i /^GMS_OPERATORS/d /etc/default/gms")

@@ -204,7 +204,7 @@ pub(crate) struct NemesisArgs {
     /// and get new names
     #[arg(long, group = "site")]
     crontabs: bool,
-    /// An older build of gms, from 0.1.11 on. One host changes between the two builds
+    /// An older build of gms, from 0.2.0 on. One host changes between the two builds
     #[arg(long, value_name = "PATH", value_parser = program, requires = "durable_schedules", conflicts_with_all = ["status", "crontabs"])]
     older_gms: Option<PathBuf>,
     /// Transport to use: udp with a key, or quic with certificates

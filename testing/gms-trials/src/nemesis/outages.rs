@@ -97,7 +97,6 @@ impl Outages {
         let wall = Duration::from_micros(gms_core::clock::unix_us());
         let mut calendar = Calendar::new(policies, nanos(wall).saturating_sub(now()), nanos(t * 3));
         calendar.has_short_timeout = t < CALM_TIMEOUT;
-        calendar.has_older_build = site.older.is_some();
         // The lag of a slow clock stays below T, the largest error that `gms status` accepts.
         calendar.lag = nanos(t.min(CALM_TIMEOUT) / 3);
         let limit = t * CATCHING_UP + WITHOUT_A_FLAG + START_OF_A_JOB * jobs.into() + crontab::LONGEST_RUN;

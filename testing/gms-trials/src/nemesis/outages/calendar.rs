@@ -72,8 +72,6 @@ pub(in crate::nemesis) struct Calendar {
     slack: u64,
     /// Whether the member timeout is so short that a busy machine may make an owner lose its job.
     pub(super) has_short_timeout: bool,
-    /// Whether a host may run an older build, which repeats a stopped run despite `no-retry`.
-    pub(super) has_older_build: bool,
     /// The start of the checked period. Earlier slots need not run.
     begins: WallTime,
     outages: Vec<Span>,

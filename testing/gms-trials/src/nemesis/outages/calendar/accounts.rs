@@ -94,8 +94,7 @@ impl Calendar {
                 if is_needless && (next.is_some() || slot.is_reported_lost()) {
                     excuse = self.excuse_short_timeout("was cut short needlessly")?;
                 }
-                let counts_stops = policy.has_no_retry && !self.has_older_build;
-                cuts += u32::from(!is_planned || counts_stops);
+                cuts += u32::from(!is_planned || policy.has_no_retry);
                 if next.is_some() && cuts >= policy.attempts() {
                     return Err("was cut short, and repeated more often than its job allows");
                 }

@@ -249,7 +249,6 @@ fn no_retry_repeats_nothing() {
     let repeated = Story { lines: &[&[FIRST[0]], &RETRY], ..Story::with(|it| it.has_no_retry = true) };
     let stopped = Story { outage: Some((6, 9, Cause::StopOfAll)), ..repeated };
     stopped.breaks("repeated more often");
-    Story { operate: Some(|it| it.has_older_build = true), ..stopped }.holds();
     let killed = Story { outage: Some((6, 9, Cause::Fault)), ..repeated };
     killed.breaks("repeated more often");
     let given_up = Story { lines: &[&[FIRST[0]]], notices: &[(9, 6, "1 interrupted - 1")], ..killed };
