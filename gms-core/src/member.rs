@@ -164,14 +164,10 @@ impl Member {
         self.version.wrapping_sub(version).cast_signed() > 0
     }
 
-    /// Whether the member sends and reads the lists of quiet members. A bare `Node` does not.
-    pub(crate) fn knows_quiet_lists(&self) -> bool {
-        container::knows_quiet_lists(&self.extensions)
-    }
-
-    /// Whether the member runs a release that is too old to share a cluster with this build.
+    /// Whether the member runs a release before 0.2.0, which can't share a cluster with this build.
+    //= docs/protocol.md#wr-35
     pub fn is_unsupported(&self) -> bool {
-        container::is_unsupported(&self.extensions, &self.build)
+        self.build.starts_with("0.1.")
     }
 
     /// Whether the member has flapped recently, so that no steady owner should hand a role over to it.

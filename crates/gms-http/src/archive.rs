@@ -55,7 +55,7 @@ const TOLD_COMMANDS_MAX: usize = 16;
 #[serde(untagged)]
 enum Record {
     View(Box<PastView>),
-    /// Stored lines have the field `event`, which 0.1.11 expects too.
+    /// Stored lines have the field `event`, which 0.2.0 expects too.
     Command {
         event: String,
         #[serde(flatten)]

@@ -62,12 +62,12 @@ pub(crate) enum Question {
     /// Whether the member can open a TCP connection to the one that asks.
     ConnectBack,
     /// An operator at the member `at` has given up a member that had failed.
-    Removed { member: String, at: String },
+    Removed {
+        member: String,
+        at: String,
+    },
     Runs {
         role: String,
-        /// Always true. Without it, a member of 0.1.11 leaves out the runs in progress.
-        #[serde(default)]
-        with_running: bool,
     },
     Output {
         role: String,
@@ -86,7 +86,9 @@ pub(crate) enum Question {
         is_guarded: bool,
     },
     /// Which users these jobs belong to. Each name may come with its owner at the member that asks.
-    Owners { names: Vec<(String, Option<String>)> },
+    Owners {
+        names: Vec<(String, Option<String>)>,
+    },
 }
 
 impl Question {
@@ -197,7 +199,7 @@ impl RunKeeper {
                         continue;
                     }
                     Ok(Question::Survey) => Ok(app.map(Surveyed::share_survey).unwrap_or_default()),
-                    Ok(Question::Runs { role, .. }) => serde_json::to_vec(&store.list(&role)),
+                    Ok(Question::Runs { role }) => serde_json::to_vec(&store.list(&role)),
                     Ok(Question::Output { role, id, from, is_guarded }) => {
                         let kept = store.output(&role, &id, from);
                         let may_read = may_read || is_guarded;
@@ -246,8 +248,7 @@ impl RunKeeper {
             // The host of the last run sorts first, so the limit never cuts it off.
             others.sort_unstable();
             for (_, id, name, is_host) in others.into_iter().take(ASKED_MAX) {
-                let (keeper, question) =
-                    (self.clone(), Question::Runs { role: role.into(), with_running: true });
+                let (keeper, question) = (self.clone(), Question::Runs { role: role.into() });
                 let time = if is_host { ANSWER_MAX } else { NON_HOST_ANSWER_MAX };
                 asking.spawn(async move {
                     (name, is_host, keeper.ask::<Vec<PastRun>>(id, &question, time).await)
@@ -311,7 +312,7 @@ impl RunKeeper {
 }
 
 /// Replaces the output with a refusal, because the member that asks would show it to all its
-/// clients. A member of 0.1.11 understands no other form of refusal.
+/// clients. A member of 0.2.0 understands no other form of refusal.
 fn withheld(mut kept: RunOutput) -> RunOutput {
     let name = &kept.run.member;
     kept.output =

@@ -26,21 +26,6 @@ const HABITS: [(&[&str], &str, &str); 14] = [
     (&["--http-token"], "http-secret", " FILE"),
 ];
 
-/// The flags that a member of 0.1.11 still parsed.
-const RETIRED: [&str; 11] = [
-    "--batch-window",
-    "--check-timeout",
-    "--final-check-timeout",
-    "--verifiers",
-    "--suspect-recipients",
-    "--quic-watch",
-    "--expect",
-    "--weight",
-    "--not-coordinator",
-    "--quorum-loss",
-    "--quorum-loss-timeout",
-];
-
 /// Foreign commands, and what follows `gms` in the tip.
 const COMMANDS: [(&[&str], &str); 10] = [
     (&["stop", "shutdown", "quit"], "leave"),
@@ -89,7 +74,7 @@ pub(super) fn suggest(mut error: clap::Error, root: &Command, args: &[OsString])
     error
 }
 
-/// Returns the tip for a foreign or retired flag, or for one of ours with a single dash.
+/// Returns the tip for a foreign or former flag, or for one of ours with a single dash.
 fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String> {
     let has = |flag: &str| {
         let mut all = command.get_arguments();
@@ -97,12 +82,6 @@ fn flag_tip(typed: &str, command: &Command, args: &[OsString]) -> Option<String>
             arg.get_long() == Some(flag) || arg.get_all_aliases().is_some_and(|it| it.contains(&flag))
         })
     };
-    if RETIRED.contains(&typed) && has("member-timeout") {
-        // A user of `leave` relies on the member's exit to stop unsafe work.
-        let instead =
-            if typed == "--quorum-loss" { "; `gms lead` stops work without a majority" } else { "" };
-        return Some(format!("delete this flag, which is retired{instead}"));
-    }
     let tip = |typed: &str| our_flag(typed, has).map(|(flag, value)| format!("write --{flag}{value}"));
     if typed.len() != 2 || !typed.starts_with('-') {
         return tip(typed);

@@ -15,7 +15,7 @@ Examples:
   gms versions limit newest
 
 A cluster uses the newest wire version that all members speak. Once it uses a
-new one, older builds can't join without a limit. 0.1.11 needs none.";
+new one, older builds can't join without a limit. 0.2.0 needs none.";
 
 /// Arguments of `gms versions`.
 #[derive(Args, Clone, Debug)]
@@ -57,9 +57,8 @@ fn limit(text: &str) -> Result<Limit, String> {
         return Ok(Limit(None));
     }
     let number: NonZeroU8 = text.parse().map_err(|_| String::from("give a version such as 4, or newest"))?;
-    // A member of 0.1.11 would accept it, and lock this release out.
     if number.get() < WireVersions::of_this_build().oldest.0 {
-        return Err("this release needs wire version 4, and going back to 0.1.11 needs no limit".into());
+        return Err("this release needs wire version 4, and going back to 0.2.0 needs no limit".into());
     }
     Ok(Limit(Some(number)))
 }

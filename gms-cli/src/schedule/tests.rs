@@ -27,7 +27,7 @@ fn next_three(schedule: &Schedule, after: &str, format: &str) -> String {
 /// Hosts compare these texts, so no release may read or write them differently. They are why
 /// `humantime` stays: jiff refuses some, and has no fixed length for a month or a year.
 #[test]
-fn periods_mean_what_they_did_in_0_1_11() {
+fn periods_mean_the_same_in_every_release() {
     for (written, seconds, stored, is_read_by_jiff) in [
         ("90s", 90, "1m 30s", true),
         ("1.5h", 5400, "1h 30m", true),

@@ -95,7 +95,7 @@ fn a_pause_is_no_problem() {
 #[test]
 fn a_version_limit_is_set_and_lifted() {
     let cluster = lone_host("@yearly", "");
-    expect(&cluster[0].http, "versions limit 3", 2, "going back to 0.1.11 needs no limit");
+    expect(&cluster[0].http, "versions limit 3", 2, "going back to 0.2.0 needs no limit");
     expect(&cluster[0].http, "versions limit 4", 0, "keeps the cluster at wire version 4");
     expect(&cluster[0].http, "versions limit newest", 0, "no longer limits the wire version");
 }

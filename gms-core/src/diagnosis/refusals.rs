@@ -82,7 +82,7 @@ fn words(refusal: &JoinRefusal) -> (String, Option<String>) {
             format!("a joining build speaks wire version {joiner}, and the cluster uses {cluster}"),
             if *cluster < joiner.oldest {
                 "for each member whose range in `gms versions` ends too low, run `gms versions limit newest` \
-                 there, or upgrade it to 0.1.11; then start the joiner again"
+                 there, or upgrade it to 0.2.0; then start the joiner again"
             } else {
                 "upgrade the joiner, or see `gms versions --help`"
             },

@@ -138,6 +138,6 @@ fn the_answers_keep_their_words() {
         ("belongs to cluster \"shop\"", OtherCluster("shop".into())),
         ("has other seeds: replicas (any:HOST)", Replica),
     ] {
-        assert_eq!(answer.to_string(), text, "the `gms` of 0.1.11 reads this text");
+        assert_eq!(answer.to_string(), text, "stored events have this text");
     }
 }

@@ -70,7 +70,7 @@ impl EarlyWarning {
         }
         // If a voter is only slow, requests from a thousand members would overload it.
         let asks = view.is_voter(&facts.me.id) || !reach::is_large(view) && self.trusts_itself(facts);
-        let polls = reach::is_medium(view) && (self.is_followed || !lists::are_understood(facts));
+        let polls = reach::is_medium(view) && self.is_followed;
         self.own.poll_peers(facts, polls, out);
         self.own.plan(facts, asks);
         gray::ask_for_tests(facts, &mut self.own, out);
@@ -185,8 +185,7 @@ impl EarlyWarning {
         let needs_own = || self.is_followed || view.voters().count() == 1;
         reach::is_small(view)
             || reach::predecessors(view).is_none()
-            || !reach::is_large(view) && needs_own()
-            || !lists::are_understood(facts)
+            || (!reach::is_large(view) && needs_own())
     }
 
     /// Starts and ends warnings, so that they match the evidence.

@@ -29,7 +29,7 @@ const PORT_TAG: &str = "port";
 /// The tag in which a member publishes the result of its health check: `passing` or `failing`.
 pub const HEALTH_TAG: &str = "gms.health";
 /// Marks a `failing` that only stands for a missing first result. It is a tag of its own, because
-/// 0.1.11 reads it so.
+/// 0.2.0 reads it so.
 pub const UNCHECKED_TAG: &str = "gms.unchecked";
 /// The first tag with named services. The next ones end in `.2`, `.3` and so on.
 const NAMED_TAG: &str = "gms.services";

@@ -2,7 +2,7 @@
 //!
 //! In a list such as `service=web,port=8080`, a comma ends a tag and the first `=` ends its key. There are no
 //! escapes. Other entrances take a key and a value, so they [`check`] that a list would not read those as something
-//! else. Members of 0.1.11 make no such check, so a peer's record may have any tags.
+//! else. A peer's record is not checked, so it may have any tags.
 //!
 //! Errors are sentences that name the tag.
 

@@ -193,7 +193,6 @@ impl Node {
         // slower, acked segments. A short half could then overtake a long one that it builds on.
         let may_split = !self.view_in_place().is_some_and(|view| needs_segments(view, &bytes));
         match &frame.body {
-            // Send it whole if it fits, because a bare `Node` gets no pieces.
             _ if bytes.len() <= DATAGRAM_BYTES_MAX => {
                 self.outputs.push_back(Output::SendFrameInDatagram { to, frame: Box::new(frame.clone()) });
             }

@@ -28,8 +28,8 @@ pub(crate) struct Absences {
     missed: SmallMap<(MemberId, MemberId), Timestamp>,
     /// Members that can't get a new record into the view, each with the version that the view has.
     outdated: SmallMap<MemberId, u32>,
-    /// The roles that wait for such a record, by owner. `None` stands for all of its roles.
-    stuck: BTreeSet<(MemberId, Option<String>)>,
+    /// The roles that wait for such a record, by owner.
+    stuck: BTreeSet<(MemberId, String)>,
     /// While this member's roles wait for its new record: the old version, and when the wait
     /// started.
     own_outdated: Option<(u32, Timestamp)>,
@@ -78,26 +78,21 @@ impl Absences {
         }
     }
 
-    /// Stores a report by `from` about `owner`. An owner that reports itself may name one of its
-    /// roles.
-    pub(crate) fn handle_report(
-        &mut self,
-        facts: &Facts,
-        from: MemberId,
-        owner: MemberId,
-        role: Option<String>,
-    ) {
-        let Some(record) = facts.view.member(&owner) else { return };
-        if from == owner {
-            if self.outdated.insert(owner, record.version) != Some(record.version) {
-                self.stuck.retain(|(id, _)| *id != owner);
-            }
-            if role.as_ref().is_none_or(|role| facts.view.role(role).and_then(RoleRow::member) == Some(owner))
-            {
-                self.stuck.insert((owner, role));
-            }
-        } else if facts.view.is_voter(&from) {
+    /// Stores the report by `from` that `owner` is silent.
+    pub(crate) fn handle_report(&mut self, facts: &Facts, from: MemberId, owner: MemberId) {
+        if facts.view.contains(&owner) && facts.view.is_voter(&from) {
             self.missed.insert((owner, from), facts.now);
+        }
+    }
+
+    /// Stores the report by `owner` that its `role` is stuck.
+    pub(crate) fn handle_stuck(&mut self, facts: &Facts, owner: MemberId, role: String) {
+        let Some(record) = facts.view.member(&owner) else { return };
+        if self.outdated.insert(owner, record.version) != Some(record.version) {
+            self.stuck.retain(|(id, _)| *id != owner);
+        }
+        if facts.view.role(&role).and_then(RoleRow::member) == Some(owner) {
+            self.stuck.insert((owner, role));
         }
     }
 
@@ -114,8 +109,7 @@ impl Absences {
 
     /// Whether `role` waits for a record that its owner can't replace.
     pub(super) fn is_stuck(&self, owner: &Member, role: &str) -> bool {
-        self.is_outdated(owner)
-            && [None, Some(role.to_owned())].into_iter().any(|role| self.stuck.contains(&(owner.id, role)))
+        self.is_outdated(owner) && self.stuck.contains(&(owner.id, role.to_owned()))
     }
 }
 

@@ -68,7 +68,7 @@ fn near(view: &View, me: usize, neighbours: impl Iterator<Item = usize>) -> Opti
     let reach = predecessors(view)?;
     let mut indices: Vec<usize> = view.voters().filter_map(|m| view.place(&m.id)).collect();
     // A member names its seat before it votes, so that leases can rest on its acks from the start.
-    // Outside medium views, 0.1.11 applies that to replicas only, and both ends must agree.
+    // Outside medium views, 0.2.0 applies that to replicas only, and both ends must agree.
     let offered = view
         .records_having(Having::Seat)
         .filter(|m| !view.is_voter(&m.id) && (is_medium(view) || m.replica().is_some()));

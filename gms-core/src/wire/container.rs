@@ -23,13 +23,14 @@ const LAST_LEASE: u8 = 5;
 const TIMING: u8 = 9;
 const DAMPED: u8 = 10;
 
-// The capabilities. This build reads only two, but 0.1.11 reads the others.
+// The capabilities. This build reads none, but 0.2.0 reads the last two.
 const SURVEYS: u64 = 1;
 const PHASE_IN: u64 = 2;
 const CONNECTS_BACK: u64 = 4;
 const REUNITES: u64 = 8;
+/// 0.2.0 sends no lists of quiet members to a member without this.
 const QUIET_LISTS: u64 = 16;
-/// Each release from 0.1.9 on sets this.
+/// 0.2.0 refuses a joiner without this.
 const DAMPING: u64 = 32;
 const COMMON_BITS: u64 = SURVEYS | PHASE_IN | CONNECTS_BACK | QUIET_LISTS | DAMPING;
 
@@ -126,25 +127,6 @@ pub(crate) fn of_this_build() -> (u8, Vec<u8>) {
     (CONTAINER, bytes)
 }
 
-fn capabilities(extensions: &[(u8, Vec<u8>)]) -> Option<u64> {
-    value_of(fields(find(extensions, CONTAINER)?).find(|(tag, _)| *tag == CAPABILITIES)?.1)
-}
-
-pub(crate) fn knows_quiet_lists(extensions: &[(u8, Vec<u8>)]) -> bool {
-    capabilities(extensions).is_some_and(|bits| bits & QUIET_LISTS != 0)
-}
-
-/// Whether a record with these extensions, and this name of its build, is from a release before 0.1.9.
-//= docs/protocol.md#wr-35
-pub(crate) fn is_unsupported(extensions: &[(u8, Vec<u8>)], build: &str) -> bool {
-    if let Some(bits) = capabilities(extensions) {
-        return bits & DAMPING == 0;
-    }
-    // A bare `Node` of any release has no container, so only its name tells.
-    let numbers = build.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok());
-    matches!(numbers.collect::<Vec<_>>()[..], [0, 1, ..9, ..])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -176,23 +158,7 @@ mod tests {
 
     #[test]
     //= docs/protocol.md#wr-31
-    fn records_have_the_bits_that_0_1_11_reads() {
+    fn records_have_the_bits_that_0_2_0_reads() {
         assert_eq!(of_this_build(), (8, vec![1, 1, 55]));
-    }
-
-    #[test]
-    //= docs/protocol.md#wr-35
-    fn bits_override_the_name_of_a_build() {
-        for (container, build, expected) in [
-            (&[1, 1, 55][..], "0.1.0", false),
-            (&[99, 2, 0, 0, 1, 1, 23], "nightly", true),
-            (&[], "0.1.5+abc", true),
-            (&[1, 9], "0.1.8", true),
-            (&[], "0.1.11", false),
-            (&[], "0.2.0", false),
-            (&[], "nightly", false),
-        ] {
-            assert_eq!(is_unsupported(&[(8, container.to_vec())], build), expected, "{build}");
-        }
     }
 }

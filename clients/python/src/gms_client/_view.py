@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -72,18 +71,12 @@ def owner(endpoints: Sequence[Endpoint], name: str) -> Role | None:
 
 def owner_of(endpoints: Sequence[Endpoint], group: str, key: str | bytes, count: int | None) -> Role | None:
     if count is None:
-        first = _find(endpoints, f"{group}/0")
-        if first is None:
-            return None
-        count = first.get("shard_count") or _count_listed(endpoints, group)
+        first = _find(endpoints, f"{group}/0") or {}
+        count = first.get("shard_count")
+    # A group that nobody asks for has no count.
+    if count is None:
+        return None
     return owner(endpoints, f"{group}/{shard_of(key, count)}")
-
-
-def _count_listed(endpoints: Sequence[Endpoint], group: str) -> int:
-    """Counts roles that are named like shards. A member of 0.1.11 does not say how many a group has."""
-    pattern = re.compile(re.escape(group) + "/(0|[1-9][0-9]*)")
-    numbers = [int(found[1]) for role in roles(endpoints) if (found := pattern.fullmatch(role.name))]
-    return max(numbers, default=0) + 1
 
 
 def _find(endpoints: Sequence[Endpoint], name: str) -> Json | None:

@@ -248,7 +248,7 @@ impl LocalState {
         lost.into_iter().flatten().map(|name| cluster::missing_member(name, "during an outage"))
     }
 
-    /// This release refuses such joiners, but a coordinator of 0.1.11 admits them. Each member sees them in its
+    /// This release refuses such joiners, but a coordinator of 0.2.0 admits them. Each member sees them in its
     /// view, so no report needs them.
     fn unsupported_members(&self) -> impl Iterator<Item = Warning> {
         let members = self.status.members.iter().map(|row| &row.member);

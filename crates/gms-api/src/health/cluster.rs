@@ -355,8 +355,8 @@ fn lossy_link(me: &str, peer: &str, what: String) -> Warning {
 
 /// The problem of a member whose release is too old to share a cluster with this one.
 pub(crate) fn unsupported_member(name: &str) -> Warning {
-    let what = format!("{name} runs a release before 0.1.9, which this release does not support.");
-    let next = "upgrade it to 0.1.11 first, or stop it and start this release on its files";
+    let what = format!("{name} runs a release before 0.2.0, which this release does not support.");
+    let next = "upgrade it to 0.2.0 first, or stop it and start this release on its files";
     Warning::new("member_unsupported", what, next).about([name])
 }
 

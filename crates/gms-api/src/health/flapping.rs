@@ -62,7 +62,7 @@ pub(crate) fn problems(view: &View, history: &History, now_ms: u64) -> Vec<Warni
             "{name} keeps failing and coming back: {count} times, last {ago} s ago. \
              This clears once it has stayed for {needed} s."
         );
-        // Other members know their own report of this problem by these words, also in 0.1.11.
+        // Other members know their own report of this problem by these words, also in 0.2.0.
         let next = format!(
             "gms why {}; then run gms doctor on its host, and repair what that finds",
             gms_text::argument(name)

@@ -29,7 +29,7 @@
   {{- if kindIs "float64" . }}{{ toJson . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
 {{- end }}
 
-{{/* The last two are the program's defaults. But `helm upgrade --reuse-values` keeps an image of 0.1.11, which needs them. */}}
+{{/* The last two are the program's defaults. But `helm upgrade --reuse-values` keeps the image, and those before 0.2.0 need them. */}}
 {{- define "gms.defaultEnv" }}
 {{- $name := include "gms.fullname" . }}
 - name: GMS_NAME

@@ -56,8 +56,7 @@ impl Simulation {
         let Some((mut local, survey)) = survey else { return self.process().health(self.world.now()) };
         if let Some(row) = local.status.members.iter_mut().find(|row| Some(row.member.id) == self.old_process)
         {
-            row.member.extensions.clear();
-            row.member.build = "0.1.5".into();
+            row.member.build = "0.1.11".into();
         }
         local.health(&survey)
     }
@@ -308,9 +307,9 @@ fn an_unsupported_member_is_upgraded() {
     site.old_process = Some(site.process().view().unwrap().by_name("m3").unwrap().id);
     let health = site.health();
     let problems: Vec<_> = health.problems.iter().map(|it| it.what.as_str()).collect();
-    assert_eq!(problems, ["m3 runs a release before 0.1.9, which this release does not support."]);
+    assert_eq!(problems, ["m3 runs a release before 0.2.0, which this release does not support."]);
     assert_eq!(health.health, Grade::Degraded);
-    site.follow("member_unsupported", "upgrade it to 0.1.11 first", |site| site.apply([restart(3)]));
+    site.follow("member_unsupported", "upgrade it to 0.2.0 first", |site| site.apply([restart(3)]));
 }
 
 #[test]

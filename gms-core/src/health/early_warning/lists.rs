@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::facts::Facts;
 use crate::facts::contacts::Record;
 use crate::io::outbox::Outbox;
-use crate::member::{Member, MemberId};
+use crate::member::MemberId;
 use crate::message::{NoteBody, QuietList};
 use crate::time::Timestamp;
 use crate::view::{View, reach};
@@ -32,11 +32,6 @@ const PLACES_MAX: usize = 8192;
 /// Whether some members of the view can't notice a lost host promptly by themselves.
 pub(super) fn are_needed(view: &View) -> bool {
     reach::predecessors(view).is_some() || reach::is_large(view)
-}
-
-/// Whether all voters send lists, and this member can get them. A bare `Node` does neither.
-pub(super) fn are_understood(facts: &Facts) -> bool {
-    facts.view.voters().chain([&facts.me]).all(Member::knows_quiet_lists)
 }
 
 /// Returns what [`QuietList::roster`] must be for the bits to fit `view`.
@@ -66,7 +61,7 @@ pub(super) struct Announcer {
 impl Announcer {
     fn is_active(&self, facts: &Facts) -> bool {
         let is_needed = are_needed(&facts.view) || facts.now < self.needed_until;
-        is_needed && facts.view.is_voter(&facts.me.id) && facts.me.knows_quiet_lists()
+        is_needed && facts.view.is_voter(&facts.me.id)
     }
 
     pub(super) fn handle_change(&mut self, facts: &Facts) {
@@ -130,9 +125,7 @@ impl Announcer {
         for to in facts.others().filter(|it| !silent.contains(&it.id) && !self.returned.contains_key(&it.id))
         {
             planted!(QuietListsStayHome => if !facts.view.is_voter(&to.id) { continue; });
-            if to.knows_quiet_lists() {
-                out.note(to.id, NoteBody::Quiet(list.clone()));
-            }
+            out.note(to.id, NoteBody::Quiet(list.clone()));
         }
     }
 }

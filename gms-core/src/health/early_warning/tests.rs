@@ -188,24 +188,17 @@ fn the_last_request_follows_a_witness() {
 }
 
 #[test]
-fn among_older_voters_a_large_view_waits_instead_of_asking() {
+fn a_large_view_waits_instead_of_asking() {
     let mut m9 = Observer::of(large_view(129, 3, 3), 9);
-    assert_eq!(m9.run(1_000, &[0, 1, 2, 11, 12]), "700 m10 is quiet");
-    m9.facts.contacts.expect(Some(vec![2]), at(1_000));
-    m9.warning.handle_view_installed(&m9.facts, &mut m9.out);
-    assert_eq!(m9.run(2_000, &[2]), "1001 m10 is heard again");
+    assert_eq!(m9.run(1_000, &[0, 1, 2, 11, 12]), "");
 }
 
 /// The members that send heartbeats to m9 in a [`sparse_view`].
 const SENDERS: &[u8] = &[0, 1, 2, 10, 11, 12];
 
-/// Forty members of this build, with three voters.
+/// Forty members, with three voters.
 fn sparse_view() -> View {
-    let old = view_with(40, 3, timing());
-    let extensions = vec![crate::wire::container::of_this_build()];
-    let upgraded =
-        |it: &Member| Member { extensions: extensions.clone(), version: it.version + 1, ..it.clone() };
-    changed(&old, |change| change.updated = old.records().map(|it| upgraded(it).into()).collect())
+    view_with(40, 3, timing())
 }
 
 #[test]
@@ -261,10 +254,10 @@ fn a_large_view_is_delivered_before_anybody_is_asked() {
 #[test]
 //= docs/protocol.md#fd-36
 fn many_crashes_get_time_for_their_removal() {
-    for (crashes, warning) in [(9, "300 m1 is quiet"), (10, "700 m1 is quiet")] {
+    for (crashes, first_list) in [(9, "300 Quiet"), (10, "700 Quiet")] {
         let mut m0 = Observer { crashes, ..Observer::new(large_view(130, 3, 3)) };
-        let log = m0.run(1_000, &Vec::from_iter(2..130));
-        assert!(log.ends_with(warning), "{log}");
+        let log = m0.run(1_000, &Vec::from_iter((1..130).filter(|n| *n != 2)));
+        assert_eq!(log.split(", ").find(|it| it.ends_with("Quiet")), Some(first_list), "{log}");
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn of_request(facts: &Facts, join: &JoinRequest<'_>) -> Option<JoinRe
 pub(crate) fn of_release(member: &Member) -> Option<JoinRefusal> {
     // Only this variant carries a text that each old release prints, so it holds the step too.
     let text =
-        || format!("release {} is too old for this cluster: upgrade it to 0.1.11 or later", member.build);
+        || format!("release {} is too old for this cluster: upgrade it to 0.2.0 or later", member.build);
     member.is_unsupported().then(text).map(JoinRefusal::Record)
 }
 

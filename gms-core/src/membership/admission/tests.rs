@@ -251,9 +251,9 @@ fn some_joins_are_refused_at_once() {
     for (joiner, expected) in [
         //= docs/protocol.md#wr-35
         (
-            joiner(&|m| m.build = "0.1.8".into()),
+            joiner(&|m| m.build = "0.1.11".into()),
             JoinRefusal::Record(
-                "release 0.1.8 is too old for this cluster: upgrade it to 0.1.11 or later".into(),
+                "release 0.1.11 is too old for this cluster: upgrade it to 0.2.0 or later".into(),
             ),
         ),
         (joiner(&|m| m.name.clear()), JoinRefusal::Record(RecordFault::Name.to_string())),

@@ -320,12 +320,12 @@ fn a_companion_with_other_timing_is_refused() {
 //= docs/protocol.md#wr-35
 fn a_companion_of_an_unsupported_release_is_refused() {
     let mut test = Fixture::met(0, &[1, 2]);
-    test.founding.handle_join(&Member { build: "0.1.5".into(), ..seated(2) }, &TimingOverrides::default());
+    test.founding.handle_join(&Member { build: "0.1.11".into(), ..seated(2) }, &TimingOverrides::default());
     assert!(test.advance(1_000).is_none_or(|first| !first.view.contains(&id(2))));
     let Some(Action::FrameTo { body: FrameBody::JoinRefused { reason }, .. }) = test.out.drain().pop() else {
         panic!("m2 is told")
     };
-    assert!(reason.to_string().contains("upgrade it to 0.1.11"), "{reason}");
+    assert!(reason.to_string().contains("upgrade it to 0.2.0"), "{reason}");
 }
 
 #[test]

@@ -170,7 +170,7 @@ impl Discovery {
         self.scout.set_other_family(other_family);
         // Each new digest costs a view, and partial answers may differ every time.
         if !addresses.is_empty() && (!is_new || self.digest.is_none()) {
-            // Members of 0.1.11 compare this with their own digest, so its input must not change.
+            // Members of 0.2.0 compare this with their own digest, so its input must not change.
             let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
             self.digest = blake3::hash(texts.join(",").as_bytes()).as_bytes().first_chunk().copied();
         }

@@ -51,7 +51,7 @@ impl SeedTable {
         if !is_distant || self.configured.is_none() || !self.may_ask_back((cluster_name, list), padding) {
             return;
         }
-        // A request without a time is a call of 0.1.11 to a former member, which may have been moved.
+        // A request without a time was meant for a seed that had this address before (st-18).
         if self.ignores_callers || asked == Asked::default() {
             return;
         }

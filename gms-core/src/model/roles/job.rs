@@ -149,14 +149,14 @@ pub(crate) struct JobUpdate {
     /// Whether the member withdrew because its last client was lost.
     pub(crate) is_orphaned: bool,
     pub(crate) forget: bool,
-    /// The member's view when an operator asked to forget the job. Release 0.1.11 sends none.
+    /// The member's view when an operator asked to forget the job.
     pub(crate) forget_given_in: Option<Token>,
     /// An operator accepts that the job has one host, or this member's service has finished.
     pub(crate) forgets_standbys: bool,
     /// An operator's command, with a sequence number that distinguishes it from the member's
     /// previous one.
     pub(crate) order: Option<(u32, Order)>,
-    /// The member's view when an operator gave that command. Release 0.1.11 sends none.
+    /// The member's view when an operator gave that command.
     pub(crate) order_given_in: Option<Token>,
 }
 

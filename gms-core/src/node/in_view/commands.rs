@@ -230,7 +230,7 @@ impl InView {
             self.past.seeds = Some(list.clone());
             self.own_requests.amend(&self.facts, |me| {
                 me.set_stored_stamp(list.stamp());
-                // 0.1.11 compares this hash too.
+                // 0.2.0 compares this hash too.
                 me.started_with = list.tag();
             });
         }

@@ -140,7 +140,7 @@ impl InView {
                 // The sender reports that the owner of a job or lock is absent. Ignore a report
                 // from another view, since the owner's entry in the view may have changed.
                 if header.view == self.facts.view.id() {
-                    self.roles.absences.handle_report(&self.facts, from, owner, None);
+                    self.roles.absences.handle_report(&self.facts, from, owner);
                 }
             }
             MemberDatagram::DeathHint { member } => {

@@ -106,7 +106,7 @@ impl InView {
                     self.early_warning.handle_quiet(&self.facts, from, &list, out);
                 }
             }
-            NoteBody::Stuck(role) => self.roles.absences.handle_report(&self.facts, from, from, Some(role)),
+            NoteBody::Stuck(role) => self.roles.absences.handle_stuck(&self.facts, from, role),
             NoteBody::Stopped(turns) => self.roles.handle_stopped(&self.facts, &turns),
             NoteBody::SegmentAck { id, index } => {
                 self.channels.handle_segment_ack(&self.facts, from, id, index, out)

@@ -100,11 +100,8 @@ fn a_stuck_role_blocks_no_other_of_its_owner() {
     test.decide(test.amended(&id(owner), |m| m.roles.push(RoleRequest::new("other"))));
     assert!(test.facts.view.turn_of(&id(owner), "other").is_some());
     let blocked = |role| RoleChange::owner(role, Owner::Blocked);
-    test.tracker.absences.handle_report(&test.facts, id(owner), id(owner), Some("other".into()));
+    test.tracker.absences.handle_stuck(&test.facts, id(owner), "other".into());
     assert_eq!(test.assign(&test.empty()), [blocked("other")]);
-    // A bare `Node` names no role.
-    test.tracker.absences.handle_report(&test.facts, id(owner), id(owner), None);
-    assert_eq!(test.assign(&test.empty()), [blocked("job"), blocked("other")]);
 }
 
 #[test]

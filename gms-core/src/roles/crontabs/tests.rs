@@ -118,7 +118,7 @@ fn an_order_counts_only_if_its_member_knew_the_last() {
         [true, false]
     );
     site.update("j0", given_in(Order::Resume, &site));
-    // A member of 0.1.11 names no view.
+    // An order that names no view always counts.
     site.order("j1", Order::Resume);
     assert_eq!(site.paused(), 0);
 }

@@ -101,7 +101,7 @@ mod tests {
         for fitting in [old, "", "10.0.0.6:1,10.0.0.7:1", "10.0.0.3:1", "two:1,typo:1"] {
             assert_eq!(start(&[old, fitting]), Ok(()), "{fitting}");
         }
-        assert_eq!(start(&[foreign]), Ok(()), "0.1.11 has stored no --join");
+        assert_eq!(start(&[foreign]), Ok(()), "releases before 0.2.0 have stored no --join");
         for joins in [&[old, foreign][..], &[old, "", foreign], &["", foreign]] {
             assert!(start(joins).unwrap_err().contains("empty this directory"), "{joins:?}");
         }

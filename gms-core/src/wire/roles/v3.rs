@@ -170,14 +170,14 @@ pub(in crate::wire) fn job_record_bytes(record: &JobRecord) -> Vec<u8> {
     write_field(bytes, OTHERS_FINISHED, others_finished.then_some(true));
     progress.into_iter().for_each(|progress| ends::write_progress(bytes, progress));
     write_field(bytes, ORIGIN, origin);
-    // Readers, also those of 0.1.11, drop a crontab's hosts unless this field comes first, even empty.
+    // Readers, also those of 0.2.0, drop a crontab's hosts unless this field comes first, even empty.
     write_field(bytes, OLD_VERSIONS, hosts.as_ref().map(|it| &it.old_versions));
     write_field(bytes, OLD_HOSTS, hosts.as_ref().map(|it| &it.old_hosts));
     let was_spread = cause == Some(Cause::Spread);
     write_field(bytes, SPREAD, (is_spreading || was_spread).then_some((is_spreading, was_spread)));
     write_field(bytes, LISTING, listing);
     write_field(bytes, HOSTS, hosts.as_ref().map(|it| &it.list).filter(|list| !list.is_empty()));
-    // Last, where 0.1.11 copies it to. Otherwise each change of proposer would rewrite the row.
+    // 0.2.0 writes it here too. Otherwise each change of proposer would rewrite the row.
     let has_stamps = orders != OrderStamps::default();
     write_field(bytes, ORDER_STAMPS, has_stamps.then_some((orders.newest, orders.dropped)));
     write_field(bytes, GENERATION, generation);

@@ -1,8 +1,8 @@
 //! Writes and reads the English in which candidates state facts about a job's host.
 //!
 //! A report's `detail` can hold one fact, such as "runs as root". [`JobFindings`] also have bytes of
-//! their own, which this build always sends. But 0.1.11 leaves the bytes out if the words say it all.
-//! So the words must stay, and this build turns them into types when they arrive.
+//! their own, which this build always sends. But a client's report may have only the words, and members
+//! of 0.2.0 read those too. So the words must stay, and this build turns them into types when they arrive.
 
 use crate::model::roles::candidacy::{DETAIL_BYTES_MAX, JobFindings, Report, Trouble};
 use crate::wire::decode::{read_value, value_bytes};

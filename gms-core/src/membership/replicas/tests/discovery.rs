@@ -147,7 +147,7 @@ fn the_other_family_is_silent_if_it_has_more_replicas() {
         let both = DnsListing { addresses: others.chain([addr(0)]).collect(), ..listing(0, &[0]) };
         let mut ours = Discovery::new(addr(0));
         ours.handle_listing(at(0), both);
-        assert_eq!(ours.digest, with_listed(&[0]).digest, "0.1.11 hashes only its own family");
+        assert_eq!(ours.digest, with_listed(&[0]).digest, "0.2.0 hashes only its own family");
         round(&mut ours, 1);
         assert_eq!(ours.has_tried_other_family(), silent == 0);
         (1..20).for_each(|n| drop(round(&mut ours, n * 50)));

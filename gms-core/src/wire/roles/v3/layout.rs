@@ -1,6 +1,6 @@
 //! The layouts in which wire version 2 encodes a job's state, its updates and its candidates.
 //!
-//! The public types keep growing, but 0.1.11 and stored snapshots have these bytes. So the
+//! The public types keep growing, but 0.2.0 and stored snapshots have these bytes. So the
 //! layouts are private structs that never change. Whatever they lack follows them in tagged fields.
 //!
 //! The writers in `v3.rs` take the public types apart without `..`. A new field therefore fails to
