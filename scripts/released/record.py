@@ -443,7 +443,7 @@ def default_directories() -> None:
         start("c", 3, join, "lost"),
     ]
     pause_and_drain(voters, 3)
-    del os.environ["XDG_STATE_HOME"]
+    os.environ["XDG_STATE_HOME"] = os.devnull
     keep_folder("home", "home")
 
 
@@ -471,6 +471,8 @@ def main() -> None:
         # As process 1 of its own namespace, this script leaves no process behind.
         unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, *sys.argv]
         os.execvpe("unshare", unshare, {"PATH": os.environ["PATH"], "HOME": os.environ["HOME"]})
+    # Members must leave the default directory of the user alone.
+    os.environ["XDG_STATE_HOME"] = os.devnull
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     assert gms("--version").split()[1] == VERSION, f"only release {VERSION} may write its records"
     copy_inputs()
