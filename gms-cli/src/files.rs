@@ -1,18 +1,13 @@
 //! Reads the files that flags name, such as keys and secrets, within size limits.
 
 use std::fmt::Display;
-use std::fs::Metadata;
 use std::io;
 use std::path::Path;
-use std::sync::OnceLock;
 
 use gms_text::{limits, permissions};
 use gms_udp::KeyRing;
 
 use crate::exit::Failure;
-
-/// The user for whom this process checks settings, if that is all it does.
-static CHECKED_USER: OnceLock<u32> = OnceLock::new();
 
 /// The text in a file or a pipe.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
@@ -24,16 +19,6 @@ pub(crate) fn unreadable(file: impl Display, error: &io::Error) -> Failure {
     let is_damaged = error.kind() == io::ErrorKind::InvalidData;
     let step = if is_damaged { "save it as UTF-8" } else { "name a readable file" };
     Failure::usage(format!("{file} can't be read ({error}): {step}"))
-}
-
-/// Refuses a file that says what to run, if another user may write it. The error is a clause.
-pub(crate) fn check_writers(file: &Path, about: &Metadata) -> Result<(), String> {
-    permissions::check_writers(file, about, CHECKED_USER.get().copied())
-}
-
-/// Lets this user's files pass [`check_writers`]. Call it only in a process that will run nothing.
-pub(crate) fn check_for(uid: u32) {
-    CHECKED_USER.get_or_init(|| uid);
 }
 
 /// Whether `file` lies directly in `dir`. Neither needs to exist.

@@ -200,7 +200,7 @@ fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     let name = file.display();
     // systemd reads it as root, so this counts even if this user can't.
     if let Ok(about) = file.metadata() {
-        crate::files::check_writers(file, &about)
+        gms_text::permissions::check_named(file, &about)
             .map_err(|why| Failure::usage(format!("{name} can't be used: {why}")))?;
     }
     match gms_text::open(file).and_then(|it| gms_text::bytes_from(it, gms_text::limits::TEXT)) {

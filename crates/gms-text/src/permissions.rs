@@ -1,9 +1,14 @@
 //! Judges who may read and write a file, and says whose file is in the way.
 //!
 //! A file that names commands gives its writers the rights of this process, and a secret gives its
-//! readers those of a member. So [`check_writers`] and [`check_secret`] refuse files that are open to
-//! other users. Groups don't count: a service's group may need a key, and many systems give each user
-//! a group and the umask 002.
+//! readers those of a member. Three rules follow:
+//!
+//! - [`check_found`]: nobody has vouched for a file that GMS finds by itself, so no stranger may own it.
+//! - [`check_named`]: an operator who names a file trusts its owner, such as a deploy account.
+//! - [`check_secret`]: not every user may read a secret.
+//!
+//! None passes a file that every user may write. Groups don't count: a service's group may need a key, and
+//! many systems give each user a group and the umask 002.
 //!
 //! A container can't change the owner or the mode of what is mounted read-only, so such a file passes.
 //!
@@ -16,6 +21,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 pub use rustix::fs::Access;
 use rustix::fs::{AtFlags, CWD, accessat};
@@ -30,21 +36,17 @@ const ALL_WRITE: u32 = 0o002;
 const ALL_ENTER: u32 = 0o001;
 /// Linux follows no more links in one path.
 const LINKS_MAX: usize = 40;
+/// Docker and Podman put a container's secrets here, with the mode 444, and often on a writable mount.
+const CONTAINER_SECRETS: &str = "/run/secrets";
 
-/// Refuses a file or a folder that another user may write.
+/// Refuses a file or a folder that another user owns, or that every user may write.
 ///
-/// Take `about` from the open file, because its name may lead to another by now. `service` is a further
-/// user to trust: the one for whom this process only checks the file.
+/// Take `about` from the open file, because its name may lead to another by now.
 ///
 /// # Errors
 ///
 /// Names the owner and the step.
-pub fn check_writers(path: &Path, about: &Metadata, service: Option<u32>) -> Result<(), String> {
-    let me = geteuid().as_raw();
-    let caller = std::env::var("SUDO_UID").ok().and_then(|uid| uid.parse().ok());
-    // In a user namespace, root's files can have another number. That owner could replace any file.
-    let system = fs::metadata("/").ok().map(|it| it.uid());
-    let is_trusted = |uid| [Some(ROOT), Some(me), caller, system, service].contains(&Some(uid));
+pub fn check_found(path: &Path, about: &Metadata) -> Result<(), String> {
     let name = quoted(path);
     // The owner of a link chooses which file is read.
     if let Ok(link) = path.symlink_metadata()
@@ -57,25 +59,86 @@ pub fn check_writers(path: &Path, about: &Metadata, service: Option<u32>) -> Res
     }
     let is_foreign = !is_trusted(about.uid());
     let is_open = about.mode() & ALL_WRITE != 0;
-    if !(is_foreign || is_open) || !keeps_what_others_write(about) {
+    if !(is_foreign || is_open) || !can_change(path, about) {
         return Ok(());
     }
-    let is_same_file = fs::metadata(path).is_ok_and(|it| (it.dev(), it.ino()) == (about.dev(), about.ino()));
-    if is_same_file && mounts::is_read_only(path) {
-        return Ok(());
+    if !is_foreign {
+        return Err(open_to_all(path));
     }
+    if identified(about.uid()).is_none() {
+        return Err(
+            "its owner may be any user outside this user namespace: if you trust it, mount it read-only"
+                .into(),
+        );
+    }
+    let me = geteuid().as_raw();
     // This process must still be able to read the file afterwards.
     let heir = user_name(if about.mode() & ALL_READ == 0 { me } else { ROOT });
-    let (writer, step) = match (is_foreign, is_open) {
-        (true, true) => ("every user", format!("chown {heir} {name} && chmod o-w {name}")),
-        (true, false) => ("that user", format!("chown {heir} {name}")),
-        (false, _) => ("every user", format!("chmod o-w {name}")),
+    let (writer, step) = if is_open {
+        ("every user", format!("chown {heir} {name} && chmod o-w {name}"))
+    } else {
+        ("that user", format!("chown {heir} {name}"))
     };
-    let way_out = if is_foreign && me != ROOT { " as root, or use a copy of your own" } else { "" };
+    let way_out = if me == ROOT { "" } else { " as root, or use a copy of your own" };
     let (owner, me) = (user_name(about.uid()), user_name(me));
     Err(format!(
         "it belongs to {owner}, and {writer} may write it to run commands as {me}: if you trust it, run {step}{way_out}"
     ))
+}
+
+/// Refuses a file that every user may write. Anybody may own it.
+///
+/// # Errors
+///
+/// Names the step.
+pub fn check_named(path: &Path, about: &Metadata) -> Result<(), String> {
+    let is_sheltered = || path.canonicalize().is_ok_and(|real| !all_can_reach(&real));
+    if about.mode() & ALL_WRITE == 0 || is_sheltered() || !can_change(path, about) {
+        return Ok(());
+    }
+    Err(open_to_all(path))
+}
+
+fn open_to_all(path: &Path) -> String {
+    let (me, name) = (this_user(), quoted(path));
+    format!("every user may write it to run commands as {me}: if you trust it, run chmod o-w {name}")
+}
+
+/// Whether a file's owner is root, this user or the caller of `sudo`.
+fn is_trusted(owner: u32) -> bool {
+    let caller = std::env::var("SUDO_UID").ok().and_then(|uid| uid.parse().ok());
+    // In a user namespace, root's files can have another number. That owner could replace any file.
+    let system = fs::metadata("/").ok().map(|it| it.uid());
+    let trusted = [Some(ROOT), Some(geteuid().as_raw()), caller, system];
+    identified(owner).is_some() && trusted.contains(&Some(owner))
+}
+
+/// Returns a uid that the kernel has reported, unless it may stand for any user.
+///
+/// In a user namespace, the kernel reports all users without a mapping as one, usually 65534: see
+/// `user_namespaces(7)`. That may be this process's own number too.
+pub fn identified(uid: u32) -> Option<u32> {
+    static UNMAPPED: LazyLock<Option<u32>> = LazyLock::new(|| {
+        let read = |path| fs::read_to_string(path).ok();
+        let maps_all = read("/proc/self/uid_map")?.split_whitespace().eq(["0", "0", "4294967295"]);
+        if maps_all {
+            return None;
+        }
+        Some(read("/proc/sys/kernel/overflowuid").and_then(|it| it.trim().parse().ok()).unwrap_or(65534))
+    });
+    (Some(uid) != *UNMAPPED).then_some(uid)
+}
+
+/// Whether a user with the permission could change what this process reads from the file.
+fn can_change(path: &Path, about: &Metadata) -> bool {
+    let is_same_file = fs::metadata(path).is_ok_and(|it| (it.dev(), it.ino()) == (about.dev(), about.ino()));
+    let is_read_only = is_same_file && mounts::is_read_only(path);
+    keeps_what_others_write(about) && !is_read_only
+}
+
+/// Whether every user may enter all folders above a file. `real` has no links.
+fn all_can_reach(real: &Path) -> bool {
+    real.ancestors().skip(1).all(|folder| folder.metadata().is_ok_and(|it| it.mode() & ALL_ENTER != 0))
 }
 
 /// Whether another user could write it by its name. That leaves out `/dev/null`, terminals and a shell's pipes.
@@ -96,9 +159,9 @@ fn keeps_what_others_write(about: &Metadata) -> bool {
 pub fn check_secret(path: &Path) -> Result<(), String> {
     let Ok(real) = path.canonicalize() else { return Ok(()) };
     let Ok(about) = real.metadata() else { return Ok(()) };
-    let is_open = about.is_file() && about.mode() & (ALL_READ | ALL_WRITE) != 0;
-    let lets_all_enter = |folder: &Path| folder.metadata().is_ok_and(|it| it.mode() & ALL_ENTER != 0);
-    if !is_open || !real.ancestors().skip(1).all(lets_all_enter) || mounts::is_read_only(&real) {
+    let forbidden = if real.starts_with(CONTAINER_SECRETS) { ALL_WRITE } else { ALL_READ | ALL_WRITE };
+    let is_open = about.is_file() && about.mode() & forbidden != 0;
+    if !is_open || !all_can_reach(&real) || mounts::is_read_only(&real) {
         return Ok(());
     }
     let (me, name) = (geteuid().as_raw(), quoted(path));

@@ -3,8 +3,9 @@
 //! A host may run several members, and `gms leave` at the default port would stop the wrong one. So `http` and
 //! `socket`, from the variables or from `gms.toml`, become the default of `--at`.
 //!
-//! The file then chooses where a command goes, and which file it sends there as the secret. So no other user may
-//! be able to write it. A command that has `--at` or `GMS_AT` gets nothing from here, and so no secret.
+//! The file then chooses where a command goes, and which file it sends there as the secret. So a stranger's file
+//! is refused if it names a member, and ignored otherwise. A command that has `--at` or `GMS_AT` gets nothing from
+//! here, and so no secret.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -30,12 +31,15 @@ struct Described {
 ///
 /// The second value says whether the settings have named an address.
 pub(super) fn aim(root: Command, args: &[OsString], read: &Settings) -> Result<(Command, bool), Failure> {
-    let file = settings::named_file().or_else(settings::usual_file);
+    let file = settings::named_file().inspect(|file| settings::trust(file)).or_else(settings::usual_file);
     let has_variable = DESCRIBING.iter().any(|flag| environment::is_set(short_names::variable(flag)));
     let is_lock = args.get(1).is_some_and(|name| name == "lock");
     let has_settings = file.is_some() || has_variable || *read != Settings::default();
-    if !has_settings || (is_lock && read.has("at")) {
+    if !has_settings {
         return Ok((root, false));
+    }
+    if is_lock && read.has("at") {
+        return Ok((root, true));
     }
     // The final parse reports any mistake.
     let Ok(matches) = root.clone().try_get_matches_from(args) else { return Ok((root, false)) };
@@ -47,7 +51,7 @@ pub(super) fn aim(root: Command, args: &[OsString], read: &Settings) -> Result<(
         Failure { sentence, ..failure }
     };
     let settings = match &file {
-        Some(file) if !is_lock => Settings::read(file).map_err(with_step)?,
+        Some(file) if !is_lock => Settings::read_if_used(file, names_member).map_err(with_step)?,
         _ => read.clone(),
     };
     let described = Described { settings, file };
@@ -58,6 +62,12 @@ pub(super) fn aim(root: Command, args: &[OsString], read: &Settings) -> Result<(
     let secret = described.settings.value("http-secret").filter(is_readable);
     let defaults = [("at", at), ("http_secret", secret), ("http_ca", described.settings.value("http-ca"))];
     Ok((with_defaults(root, &defaults), is_named))
+}
+
+/// Whether the address would come from these settings. A variable wins over the same setting.
+pub(super) fn names_member(settings: &Settings) -> bool {
+    let counts = |flag: &&str| settings.has(flag) && !environment::is_set(short_names::variable(flag));
+    settings.has("at") || DESCRIBING.iter().any(counts)
 }
 
 impl Described {

@@ -98,14 +98,18 @@ pub(crate) struct LeadArgs {
 /// The flags of `gms run` that also have an effect with `--at`.
 const CLIENT_FLAGS: [&str; 5] = ["config", "http-secret", "log", "log-format", "realtime"];
 
+/// Whether this flag has no effect beside `--at`.
+pub(super) fn sets_up_member(flag: &str) -> bool {
+    let run = RunArgs::augment_args(Command::new("run"));
+    let is_of_member = flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
+    is_of_member && !CLIENT_FLAGS.contains(&flag)
+}
+
 /// Refuses flags that would have no effect. clap would also refuse their variables, which may be meant for
 /// `gms run` or another job.
 pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Result<(), clap::Error> {
     let Some((name @ ("run" | "lead" | "cron"), matches)) = matches.subcommand() else { return Ok(()) };
     let Some(lead) = root.find_subcommand_mut(name) else { return Ok(()) };
-    let run = RunArgs::augment_args(Command::new("run"));
-    let is_of_member =
-        |flag: &str| flag == "alone" || run.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let mistake = |flag: &str| match flag {
         "time-zone" | "no-retry" | "retries" | "retry-delay" | "start-within" | "on-failure"
         | "finish-timeout" | "trust-exit-code" | "success-codes"
@@ -123,7 +127,7 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         }
         // The last rule is about `--at`, which `gms run` lacks.
         _ if name == "run" => None,
-        _ if matches.contains_id("at") && is_of_member(flag) && !CLIENT_FLAGS.contains(&flag) => {
+        _ if matches.contains_id("at") && sets_up_member(flag) => {
             Some(format!("--{flag} sets up a member, but --at uses a running one: leave out one of them"))
         }
         _ => None,

@@ -87,7 +87,8 @@ impl Cli {
         let misspelt = environment::misspelt(&command, &args);
         let command = if is_lock { tidy(command) } else { polished(only_chosen(command, &args)) };
         let command = environment::without_empty_variables(command);
-        let (command, settings) = settings::configured(command, &args).map_err(Misread::File)?;
+        let (command, settings) =
+            settings::configured(command, &args, addressee::names_member).map_err(Misread::File)?;
         let (command, is_named) = addressee::aim(command, &args, &settings).map_err(Misread::File)?;
         let mut command = short_names::for_chosen(command, &args, &settings);
         let mut matches = command

@@ -7,9 +7,11 @@ use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use clap::builder::Resettable;
-use clap::{Arg, ArgAction, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use gms_text::permissions::{check_found, check_named};
 use gms_text::{excerpt, limits};
 use toml::{Spanned, Value};
 
@@ -17,13 +19,21 @@ use super::lone_flag::{check, detached, with_default};
 use super::services::{self, SERVICE, ServiceSettings};
 use super::usage::sentence;
 use super::values::OrOff;
-use super::{RunArgs, habits};
+use super::{RunArgs, habits, lead};
 use crate::exit::Failure;
 use crate::files::unreadable;
 use crate::package;
 
 /// Flags that take a whole list as their one value.
 const LISTS_IN_ONE_VALUE: [&str; 3] = ["at", "log", "success-codes"];
+
+/// The file that the operator has named. It stays trusted for each reload.
+static NAMED: OnceLock<PathBuf> = OnceLock::new();
+
+/// Lets any user own this file of settings, because the operator has named it.
+pub(crate) fn trust(file: &Path) {
+    NAMED.get_or_init(|| file.into());
+}
 
 /// What a file sets, with the names of the flags.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -38,14 +48,25 @@ impl Settings {
     ///
     /// # Errors
     ///
-    /// The file can't be read, is no TOML, or has a key or a value that the flags don't know. Or another user
+    /// The file can't be read, is no TOML, or has a key or a value that the flags don't know. Or a stranger
     /// may write it, and so choose the member's health check and hooks.
     pub(crate) fn read(file: &Path) -> Result<Self, Failure> {
+        Self::read_if_used(file, |_| true)
+    }
+
+    /// Like [`Self::read`], but a stranger's file counts as empty if the command would not use it.
+    pub(super) fn read_if_used(file: &Path, is_used: impl Fn(&Self) -> bool) -> Result<Self, Failure> {
         let opened = gms_text::open(file).map_err(|error| unreadable(file.display(), &error))?;
         let about = opened.metadata().map_err(|error| unreadable(file.display(), &error))?;
-        crate::files::check_writers(file, &about)
-            .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
-        Self::read_from(opened, file)
+        let is_named = NAMED.get().is_some_and(|named| named == file);
+        let checked = if is_named { check_named(file, &about) } else { check_found(file, &about) };
+        let Err(why) = checked else { return Self::read_from(opened, file) };
+        // A stranger's pipe could hold this command up.
+        if !is_named && about.is_file() && Self::read_from(opened, file).is_ok_and(|read| !is_used(&read)) {
+            return Ok(Self::default());
+        }
+        let way_out = if is_named { "" } else { "; or name it in GMS_CONFIG, which trusts any owner" };
+        Err(Failure::usage(format!("{} can't be used: {why}{way_out}", file.display())))
     }
 
     /// Like [`Self::read`], for settings that are only shown, or meant for another host. Anybody may own them.
@@ -63,10 +84,8 @@ impl Settings {
 
     /// Reads the package's file, and the variables of its service, which win.
     pub(crate) fn of_package() -> Result<Self, Failure> {
-        // Only commands that check the service read these, and its own user may own them.
-        if let Some(service) = package::ids() {
-            crate::files::check_for(service.uid);
-        }
+        // The unit names it.
+        trust(Path::new(package::SETTINGS));
         Self::read(Path::new(package::SETTINGS))?.with_variables(package::variables()?)
     }
 
@@ -322,9 +341,12 @@ pub(crate) const USUAL_FILE: &str = "gms.toml";
 const CONFIGURED: [&str; 5] = ["run", "lead", "lock", "doctor", "cron"];
 
 /// `command` with the file that `args` or the environment name, else `gms.toml` where there is one, and its settings.
+///
+/// `names_member` says whether `gms lock` would take its address from a file.
 pub(super) fn configured(
     command: Command,
     args: &[std::ffi::OsString],
+    names_member: fn(&Settings) -> bool,
 ) -> Result<(Command, Settings), Failure> {
     if !args.iter().any(|arg| CONFIGURED.iter().any(|name| arg == name)) {
         return Ok((command, Settings::default()));
@@ -337,8 +359,11 @@ pub(super) fn configured(
         return Ok((command, Settings::default()));
     };
     let named = matches.try_get_one::<PathBuf>("config").ok().flatten().cloned();
-    let settings = match named.or_else(usual_file) {
-        Some(file) => Settings::read(&file)?,
+    let is_used = |read: &Settings| {
+        command.find_subcommand(name).is_none_or(|it| uses(it, matches, read, names_member))
+    };
+    let settings = match named.inspect(|file| trust(file)).or_else(usual_file) {
+        Some(file) => Settings::read_if_used(&file, is_used)?,
         None if name == "doctor" && is_packaged() => Settings::of_package()?,
         None => return Ok((command, Settings::default())),
     };
@@ -348,6 +373,27 @@ pub(super) fn configured(
         (_, command) => command,
     });
     Ok((command, settings))
+}
+
+/// Whether `command` would take anything from these settings.
+fn uses(
+    command: &Command,
+    matches: &ArgMatches,
+    settings: &Settings,
+    names_member: fn(&Settings) -> bool,
+) -> bool {
+    let is_given = |id: &str| matches.contains_id(id) && !super::is_default(matches, id);
+    let has_at = command.get_arguments().any(|arg| arg.get_id() == "at") && is_given("at");
+    let is_lock = command.get_name() == "lock";
+    if !is_lock && !has_at {
+        // A member reads the file again at each reload.
+        return true;
+    }
+    let is_taken = |arg: &Arg| {
+        let flag = arg.get_long().unwrap_or_default();
+        settings.has(flag) && !is_given(arg.get_id().as_str()) && (is_lock || !lead::sets_up_member(flag))
+    };
+    known(command).any(is_taken) || (!has_at && names_member(settings))
 }
 
 /// Whether a command that was given no file is to use the package's settings.

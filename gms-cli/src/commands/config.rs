@@ -16,7 +16,7 @@ use crate::args::environment::{blame_usage, is_set, without_empty_variables};
 use crate::args::lists::split_member;
 use crate::args::services::SERVICE;
 use crate::args::settings::{
-    Settings, USUAL_FILE, all_flags, is_packaged, known, named_file, usual_file, without_effect,
+    Settings, USUAL_FILE, all_flags, is_packaged, known, named_file, trust, usual_file, without_effect,
 };
 use crate::args::usage::sentence;
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, conflicts, short_names};
@@ -50,7 +50,8 @@ pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
             output::stdout(show_settings(run, Some(file), &settings)?.as_bytes())?;
         }
         ConfigCommand::Check { which: ConfigFileArgs { file }, skip_files } => {
-            let file = file.clone().or_else(named_file).unwrap_or_else(|| PathBuf::from(USUAL_FILE));
+            let named = file.clone().or_else(named_file).inspect(|file| trust(file));
+            let file = named.unwrap_or_else(|| PathBuf::from(USUAL_FILE));
             check(&file, *skip_files)?;
             output::line(&format!("{} is correct", file.display()))?;
         }
@@ -74,7 +75,7 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
         })?;
         // The units of jobs and followers make this check before they run the file's command.
         if !skip_files && let Ok(about) = file.metadata() {
-            crate::files::check_writers(file, &about)
+            gms_text::permissions::check_found(file, &about)
                 .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
         }
         return job_file::check(file, &bytes, skip_files);

@@ -23,11 +23,11 @@ pub(crate) fn check(program: &Path) -> Result<(), String> {
     mistake.map_or(Ok(()), |mistake| Err(format!("{} can't be run: {mistake}", program.display())))
 }
 
-/// Returns a sentence that begins with the program's name, if another user may write it.
+/// Returns a sentence that begins with the program's name, if every user may write it.
 pub(crate) fn check_writers(program: &Path) -> Result<(), String> {
     let Some(file) = find(program) else { return Ok(()) };
     let Ok(about) = file.metadata() else { return Ok(()) };
-    let checked = crate::files::check_writers(&file, &about);
+    let checked = gms_text::permissions::check_named(&file, &about);
     checked.map_err(|why| format!("{} can't be run: {why}", program.display()))
 }
 

@@ -79,10 +79,10 @@ fn nothing_runs_that_all_may_write() {
 
 #[test]
 #[ignore = "needs root"]
-fn nothing_runs_that_another_user_owns() {
+fn no_found_file_of_another_user_counts() {
     among_users(
         r#"
-        $EVE sh -c 'umask 002; echo "cluster = \"x\"" > gms.toml; echo "@daily true" > tab; cp /bin/true program'
+        $EVE sh -c 'umask 002; echo "cluster = \"x\"" > gms.toml; echo "@daily true" > tab; echo COMMAND=true > job.conf'
         refuses 'gms.toml .* belongs to eve.* chown root gms.toml' run
         refuses 'belongs to eve' gms doctor
         AS=$EVE works
@@ -94,11 +94,101 @@ fn nothing_runs_that_another_user_owns() {
         refuses 'belongs to eve' run
         rm gms.toml
         refuses 'tab .* belongs to eve' gms cron tab --alone
-        refuses 'program .* belongs to eve' run --on-event ./program
-        touch /etc/gms/gms.toml; install -o eve -m 600 /dev/null /etc/default/gms
-        refuses '/etc/default/gms .* belongs to eve' $GMS gms config check
-        rm /etc/default/gms; chown gms /etc/gms/gms.toml
+        refuses 'job.conf .* belongs to eve' gms config check job.conf
+        # In a user namespace, eve and root look alike.
+        mv eves.toml gms.toml
+        for map in --map-root-user '--map-user 65534'; do
+            AS="$GMS unshare $map"
+            refuses 'gms.toml .* outside this user namespace' run --insecure
+            refuses 'tab .* outside this user namespace' $AS gms cron tab --alone --insecure --config /dev/null
+            works --insecure --config gms.toml
+        done
+        AS="$EVE unshare --map-root-user" works
+        "#,
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn what_the_operator_names_is_trusted() {
+    among_users(
+        r#"
+        # eve deploys, and gms runs the application.
+        $EVE sh -ec 'mkdir app; cd app; printf "\043!/bin/sh\necho has started\n" > job; echo "cluster = \"x\"" > a.toml
+            ln -s job link; ln -s a.toml link.toml'
+        for AS in env "$GMS"; do for mode in 755 775 555; do
+            chmod $mode app/job app/a.toml
+            for program in app/job app/link; do says 'has started' $AS gms lead w --alone --exit -- $program; done
+            says 'has started' env PATH="$PWD/app:$PATH" $AS gms lead w --alone --exit -- job
+            works --config app/a.toml --on-event app/job
+            works --config app/link.toml
+            says 'is correct' $AS gms config check app/a.toml
+        done; done
+        AS='env GMS_CONFIG=app/a.toml' works
+        chmod 777 app/job app/a.toml; AS=
+        refuses 'chmod o-w app/job' run --on-event app/job
+        refuses 'chmod o-w app/a.toml' run --config app/a.toml
+        # Nobody else reaches a file in a private folder.
+        chmod 750 app; works --config app/a.toml --on-event app/job; chmod 755 app app/job app/a.toml
+
+        mv app/a.toml gms.toml; echo 'socket = "s"' > gms.toml
+        gms run --config gms.toml 2> log &
+        export GMS_CONFIG=gms.toml; gms wait --ready
+        says 'has started' gms lock x app/job
+        printf '[service.web]\nport = 80\n' >> gms.toml; kill -HUP $!
+        gms wait --serving web --timeout 30s || { cat log; exit 1; }
+        unset GMS_CONFIG; rm gms.toml
+
+        install -o eve -m 644 /dev/null /etc/gms/gms.toml; install -o eve -m 644 /dev/null /etc/default/gms
         says 'is correct' gms config check
+        chmod 666 /etc/default/gms
+        refuses '/etc/default/gms .* every user may write' $GMS gms config check
+        "#,
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_found_file_is_judged_only_if_used() {
+    among_users(
+        r#"
+        unset GMS_HTTP; gms run --config /dev/null &
+        gms wait --ready; at='--at 127.0.0.1:7780'
+        eves() { printf '%s\n' "$@" | $EVE tee gms.toml > /dev/null; }
+        eves 'name = "x"' 'join = "127.0.0.2"' 'on_event = "/bin/true"'
+        says alive gms members
+        says held gms lock x echo held
+        says leads gms lead x $at --exit -- echo leads
+        refuses 'belongs to eve' run
+        # It must not choose what a command sends, either.
+        eves 'http_secret = "/etc/passwd"'
+        says 'no longer drains' gms undrain
+        refuses 'belongs to eve' gms lock x true
+        eves 'health_cmd = "touch planted"'
+        refuses 'belongs to eve' gms lead x $at --exit -- true
+        for line in 'http = "127.0.0.1:1"' 'socket = "s"' 'at = "127.0.0.1:1"' 'http = '; do
+            eves "$line"
+            refuses 'belongs to eve' gms members
+            refuses 'belongs to eve' gms lock x true
+        done
+        eves 'http = "127.0.0.1:1"'
+        says held gms lock x $at echo held
+        says alive env GMS_HTTP=127.0.0.1:7780 gms members
+        "#,
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_containers_secrets_work_as_they_are_given() {
+    among_users(
+        r#"
+        mkdir /run/secrets; gms keygen --out /run/secrets/key; echo word > /run/secrets/word; chmod 444 /run/secrets/*
+        AS=$GMS; works --key /run/secrets/key --http-secret /run/secrets/word
+        cp /run/secrets/key key; ln -s "$PWD/key" /run/secrets/link
+        refuses 'every user may read' run --key /run/secrets/link
+        chmod 666 /run/secrets/key
+        refuses 'every user may' run --key /run/secrets/key
         "#,
     );
 }
@@ -110,11 +200,16 @@ fn a_read_only_mount_excuses_but_no_sandbox() {
         r#"
         mkdir files mounted; gms keygen > files/key; chmod 644 files/key; touch files/gms.toml; chown -R eve files
         mount --bind -o ro files mounted
-        works --key mounted/key --config mounted/gms.toml
+        (cd mounted; works --key key)
         # This is what ProtectSystem= does.
         echo 'mount --bind -o ro files files; exec "$@"' > sandbox; AS='unshare --mount sh -e sandbox'
         refuses 'chmod 600 files/key' run --key files/key
-        refuses 'belongs to eve' run --config files/gms.toml
+        AS="$AS env -C files" refuses 'belongs to eve' run
+        # These are ProtectProc=invisible and PrivatePIDs= on top of it.
+        echo "mount -t proc -o hidepid=2 proc /proc; exec $GMS \"\$@\"" > hidden
+        AS="$AS sh -e hidden" refuses 'chmod 600 files/key' run --key files/key
+        mkdir -p /run/systemd/incoming; echo 'mount -t tmpfs none /run/systemd/incoming; exec "$@"' > private
+        AS="$AS sh -e private unshare --pid --fork --mount-proc" refuses 'chmod 600 files/key' run --key files/key
         "#,
     );
 }

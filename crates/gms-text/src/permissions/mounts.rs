@@ -2,11 +2,14 @@
 //!
 //! systemd's `ProtectSystem=` makes `/etc` read-only for one service, while the host's users still have
 //! the same files. Process 1 then has them on a writable mount. In a container it shares our mounts,
-//! or lacks those files.
+//! or lacks those files. A sandbox can also hide the host's process 1, and then nothing is excused.
 
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{StatVfsMountFlags, statvfs};
+
+/// systemd mounts this in the sandbox of each system service.
+const SANDBOX_MOUNT: &str = " /run/systemd/incoming ";
 
 /// Whether the file is on a mount that is read-only, and not merely for this process.
 pub(super) fn is_read_only(path: &Path) -> bool {
@@ -14,11 +17,15 @@ pub(super) fn is_read_only(path: &Path) -> bool {
     if !statvfs(&real).is_ok_and(|it| it.f_flag.contains(StatVfsMountFlags::RDONLY)) {
         return false;
     }
-    let place_for = |process| {
-        let table = std::fs::read(format!("/proc/{process}/mountinfo")).ok()?;
-        locate(&String::from_utf8_lossy(&table), &real)
-    };
-    let (Some(own), Some(first)) = (place_for("self"), place_for("1")) else { return true };
+    let table_of =
+        |process| std::fs::read(format!("/proc/{process}/mountinfo")).map(String::from_utf8_lossy_owned);
+    // `ProtectProc=` hides process 1.
+    let (Ok(own), Ok(first)) = (table_of("self"), table_of("1")) else { return false };
+    // With `PrivatePIDs=`, process 1 is the service itself.
+    if first.contains(SANDBOX_MOUNT) {
+        return false;
+    }
+    let (Some(own), Some(first)) = (locate(&own, &real), locate(&first, &real)) else { return true };
     let is_same_file = own.device == first.device && own.path == first.path;
     !(is_same_file && first.is_writable)
 }

@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 
+use gms_text::permissions::check_found;
 use gms_text::{escape, limits};
 use rustix::process::geteuid;
 
@@ -17,7 +18,6 @@ use crate::crontab::{Crontab, Entry, Format, JOBS_MAX, Remark};
 use crate::daemon::executable;
 use crate::daemon::jobs::{Account, CronFile, FileState, Roster, Source, Task};
 use crate::exit::Failure;
-use crate::files::check_writers;
 use crate::shell::bash;
 
 /// The limit per file. A file that is not a crontab at all would have a mistake on every line.
@@ -82,7 +82,7 @@ impl Loader<'_> {
             let file = self.file(path, name.clone(), None);
             return Source { name, is_folder: false, state: file.state.clone(), files: vec![file] };
         };
-        let is_safe = self.admit(path, check_writers(path, &metadata));
+        let is_safe = self.admit(path, check_found(path, &metadata));
         let (state, listing) = match is_safe.and_then(|()| paths::list(path)) {
             Ok(listing) => (if listing.is_empty { FileState::Empty } else { FileState::Read }, listing),
             Err(error) => (self.refuse(path, &name, &error), paths::Listing::default()),
@@ -157,7 +157,7 @@ impl Loader<'_> {
         let file =
             if args.check && !is_in_folder { gms_text::open(path)? } else { gms_text::open_plain(path)? };
         let metadata = file.metadata()?;
-        let mut writers = check_writers(path, &metadata);
+        let mut writers = check_found(path, &metadata);
         if is_in_folder || args.system {
             writers = writers.and_then(|()| paths::check_group(path, &metadata));
         }

@@ -22,7 +22,7 @@ pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     hook_mistake(args).map_or(Ok(()), |why| Err(Failure::usage(why)))
 }
 
-/// Refuses a program of `--on-event` that another user may write.
+/// Refuses a program of `--on-event` that every user may write.
 pub(crate) fn check_hook_writers(args: &RunArgs) -> Result<(), Failure> {
     let checked = args.outside.on_event.as_deref().map_or(Ok(()), executable::check_writers);
     checked.map_err(|why| Failure::usage(format!("--on-event {why}")))
