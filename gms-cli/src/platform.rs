@@ -10,14 +10,14 @@ pub(crate) const SOCKET_PATH_MAX: usize = if cfg!(target_os = "linux") { 107 } e
 
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod system {
-    use std::fs::File;
     use std::io;
     use std::os::fd::OwnedFd;
-    use std::os::unix::fs::FileExt as _;
     use std::path::Path;
 
     pub(crate) use gms_sentinel::kill::{KillTimer, signal_on_hangup};
-    pub(crate) use gms_sentinel::{close_all_on_exec, fork, peer_groups, set_realtime_priority};
+    pub(crate) use gms_sentinel::{
+        close_all_on_exec, fork, peer_groups, replace_arguments, set_realtime_priority,
+    };
     use rustix::event::EventfdFlags;
     use rustix::fs::{MemfdFlags, XattrFlags};
     use rustix::io::Result;
@@ -71,24 +71,6 @@ mod system {
     /// The environment as it was before the loader removed variables from it.
     pub(crate) fn initial_environment() -> Option<Vec<u8>> {
         as_owner_of_proc(|| std::fs::read("/proc/self/environ")).ok()
-    }
-
-    /// Overwrites the arguments that the process list shows. `title` is cut or padded to their length.
-    pub(crate) fn replace_arguments(title: &[u8]) -> io::Result<()> {
-        use procfs_core::FromRead as _;
-        use procfs_core::process::Stat;
-
-        let (memory, stat) = as_owner_of_proc(|| {
-            let memory = File::options().write(true).open("/proc/self/mem")?;
-            Ok((memory, std::fs::read("/proc/self/stat")?))
-        })?;
-        let stat = Stat::from_read(stat.as_slice()).map_err(io::Error::other)?;
-        let area = stat.arg_start.zip(stat.arg_end).filter(|(start, end)| start < end);
-        let (start, end) = area.ok_or(io::ErrorKind::Unsupported)?;
-        let mut bytes = title.to_vec();
-        // The last byte stays 0. Otherwise the kernel would go on reading in the environment.
-        bytes.resize((end - start - 1) as usize, 0);
-        memory.write_all_at(&bytes, start)
     }
 
     /// Only a dumpable process owns its files in `/proc`, and one with file capabilities is not dumpable.

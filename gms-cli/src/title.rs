@@ -7,6 +7,8 @@
 use std::ffi::OsString;
 use std::sync::LazyLock;
 
+use gms_core::platform::IS_LINUX;
+
 static ARGUMENTS: LazyLock<Vec<OsString>> = LazyLock::new(|| std::env::args_os().collect());
 
 /// The arguments with which this process was started.
@@ -30,6 +32,10 @@ pub(crate) fn shorten() {
 
 /// Shows these words, which end with a 0 each, as far as the original arguments leave room.
 pub(crate) fn show(title: &[u8]) {
-    // Without `/proc`, Linux has no process list. On macOS, `pgrep` skips its own ancestors.
-    let _ = crate::platform::replace_arguments(title);
+    // On macOS, `pgrep` skips its own ancestors.
+    if IS_LINUX && let Err(error) = crate::platform::replace_arguments(title) {
+        crate::output::warn(&format!(
+            "the process list keeps the arguments of gms ({error}), so pgrep -f finds them: put checks into gms.toml"
+        ));
+    }
 }

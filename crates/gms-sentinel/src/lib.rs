@@ -43,6 +43,8 @@
 //!   it has moved to the background.
 
 #[cfg(all(target_os = "linux", not(gms_portable)))]
+mod arguments;
+#[cfg(all(target_os = "linux", not(gms_portable)))]
 mod closer;
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 mod descriptors;
@@ -76,6 +78,10 @@ use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+// Only for the title of `gms`.
+#[cfg(all(target_os = "linux", not(gms_portable)))]
+#[doc(hidden)]
+pub use arguments::replace_arguments;
 // Only for the children of `gms`.
 #[cfg(all(target_os = "linux", not(gms_portable)))]
 #[doc(hidden)]
