@@ -7,7 +7,7 @@ install_packages() {
     for each in ip:iproute2 nft:nftables chromedriver:chromium-driver arping:iputils-arping curl:curl jq:jq \
         keepalived:keepalived haproxy:haproxy nginx:nginx node:nodejs openssl:openssl go:golang-go c++:g++ \
         javac:default-jdk-headless pkill:procps mkfs.ext4:e2fsprogs socat:socat strace:strace unshare:util-linux \
-        dh:debhelper mmdebstrap:mmdebstrap; do
+        dh:debhelper mmdebstrap:mmdebstrap runsc:runsc; do
         command -v "${each%:*}" >/dev/null || missing+=("${each#*:}")
     done
     # Maven takes its plugins and libraries from these, and downloads nothing.

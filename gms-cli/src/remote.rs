@@ -98,6 +98,9 @@ impl LocalSocket {
 pub(crate) fn client(at: &At, secret: &Secret) -> Result<Client, Failure> {
     let at = &located(at);
     let mut client = Client::new(&at.at).with_timeout(at.timeout);
+    if package::is_socket_allowed() {
+        client = gms_api::internal::at_default_port(client);
+    }
     // The users of a socket need no secret, and may be unable to read the member's.
     let uses_tcp = at.at.split(',').any(|address| !address.starts_with("unix:"));
     if uses_tcp && let Some(file) = &secret.http_secret {

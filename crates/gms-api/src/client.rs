@@ -3,7 +3,7 @@
 //! Most requests use a new connection. Those about *claims*, a program's requests for jobs and locks, are
 //! frequent. They reuse connections, and go to the claim's *home*, the IP address that opened it.
 
-mod account;
+pub(crate) mod account;
 mod blocking;
 pub(crate) mod changes;
 pub(crate) mod claims;

@@ -1,6 +1,8 @@
 //! What only the project's own crates may use. Any release may change or remove it.
 
 #[cfg(feature = "client")]
+pub use crate::client::account::at_default_port;
+#[cfg(feature = "client")]
 pub use crate::client::changes::ChangeSignal;
 #[cfg(feature = "client")]
 pub use crate::client::claims::open_and_renew;

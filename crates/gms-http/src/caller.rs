@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use gms_net::accounts::{Accounts, Operators, identified};
+use gms_net::accounts::{Accounts, Entrance, Operators, socket_peer};
 
 use crate::app::App;
 use crate::connection::ConnectionState;
@@ -19,6 +19,10 @@ use crate::runs::Party;
 
 /// The headers by which a proxy says that a request is not its own.
 const RELAYED: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
+
+/// How to give commands where the kernel names no user.
+const WITHOUT_USERS: &str = "start it with --http-secret, and send that to its port; or, if you trust all \
+                             local users, with --operators everyone";
 
 /// The sender of a request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,10 +62,10 @@ impl Caller {
             process.gid() == group.id
                 || (group.groups_of_peer)(peer.socket.as_fd()).is_ok_and(|groups| groups.contains(&group.id))
         };
-        let uid = identified(process.uid());
+        let uid = socket_peer(process.uid(), process.pid());
         Self {
             uid,
-            pid: process.pid().filter(|pid| *pid > 0),
+            pid: process.pid().filter(|pid| *pid > 0 && pid.cast_unsigned() != std::process::id()),
             is_operator: uid.is_some_and(|uid| accounts.by_number(uid).unwrap_or_else(is_in_group)),
             ..Self::default()
         }
@@ -99,10 +103,28 @@ impl Caller {
             }
             None => format!(
                 "only operators may do this, and the member can't tell which user asks: {}",
-                step_for_unknown(app)
+                self.step_for_unknown(app)
             ),
         };
         Problem::new(StatusCode::FORBIDDEN, detail).with_code("operators_only")
+    }
+
+    fn step_for_unknown(&self, app: &App) -> String {
+        let Some(config) = &app.extras.config else {
+            return "give it Options::secret, and send that secret".into();
+        };
+        let came_to_socket = self.address.is_none() && config.socket.is_some();
+        if came_to_socket || Entrance::Socket.why_blind().is_some() {
+            return WITHOUT_USERS.into();
+        }
+        match &config.socket {
+            Some(socket) => {
+                format!(
+                    "on its host, add --at unix:{socket}; through a proxy, use a member with --http-secret"
+                )
+            }
+            None => "start it with --socket or --http-secret, and use that".into(),
+        }
     }
 }
 
@@ -123,12 +145,22 @@ fn step_for_user(app: &App) -> String {
     }
 }
 
-fn step_for_unknown(app: &App) -> String {
-    match app.extras.config.as_ref().map(|config| &config.socket) {
-        Some(Some(socket)) => {
-            format!("on its host, add --at unix:{socket}; through a proxy, use a member with --http-secret")
-        }
-        Some(None) => "start it with --socket or --http-secret, and use that".into(),
-        None => "give it Options::secret, and send that secret".into(),
+/// Returns what is wrong and what to do, if the member would refuse its own user's commands at this entrance.
+pub fn blindness(at: Entrance, operators: &Operators) -> Option<(String, &'static str)> {
+    if matches!(operators, Operators::Everyone) {
+        return None;
     }
+    let why = at.why_blind()?;
+    let place = match at {
+        Entrance::Port => "port",
+        Entrance::Socket => "socket",
+    };
+    let what = format!(
+        "the member can't tell which users call at its {place}, and refuses their commands, because {why}"
+    );
+    let step = match Entrance::Socket.why_blind() {
+        Some(_) => WITHOUT_USERS,
+        None => "give commands at its --socket, or start it with --http-secret",
+    };
+    Some((what, step))
 }

@@ -60,6 +60,7 @@ pub use start::{router, serve};
 pub mod daemon {
     pub use crate::app::{Extras, KeySource, Remarks};
     pub use crate::backlog::EventReader;
+    pub use crate::caller::blindness;
     pub use crate::control::hand_over;
     pub use crate::health::metrics;
     pub use crate::recorder::Recorder;

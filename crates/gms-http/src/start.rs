@@ -7,10 +7,11 @@ use std::thread::JoinHandle;
 
 use axum::Router;
 use gms_core::{EventStream, Gms};
-use gms_net::accounts::{Accounts, Operators};
+use gms_net::accounts::{Accounts, Entrance, Operators};
 use nix::unistd::User;
 
 use crate::app::{Access, App, Extras, Limits, Surveys, Writes};
+use crate::caller::blindness;
 use crate::claims::{Claims, Proofs};
 use crate::error::Error;
 use crate::lookups::Lookups;
@@ -86,6 +87,10 @@ pub fn serve_recorded(
     let port = server.as_ref().map(|server| server.local_addr().port());
     let mut all = Vec::from_iter(server.map(|server| server.serving));
     if let Some(socket) = socket {
+        // With a secret, commands work at the port.
+        if secret.is_none() || port.is_none() {
+            warn_if_blind(Entrance::Socket, &app);
+        }
         // The file's permissions guard the socket. No browser reaches it, so any `Host` will do.
         let access = Access { writes: Writes::Anyone, secret, is_local: false, port };
         let limits = Limits::of(&access);
@@ -146,9 +151,19 @@ fn listen(listener: TcpListener, app: Arc<App>, options: Options) -> Result<Serv
     if matches!(access.writes, Writes::Nobody) {
         tracing::warn!(target: "gms::http", %addr, "the http interface is open beyond loopback without --http-secret: it refuses writes");
     }
+    if matches!(access.writes, Writes::Anyone) {
+        warn_if_blind(Entrance::Port, &app);
+    }
     if let Some(identity) = &options.identity {
         app.https.get_or_init(|| identity.clone());
     }
     let router = routes::standalone(app, access, &limits);
     Server::start(listener, options.identity, router, limits).map_err(Error::Start)
+}
+
+fn warn_if_blind(at: Entrance, app: &App) {
+    if let Some((what, step)) = blindness(at, app.extras.accounts.operators()) {
+        let step = if app.extras.config.is_some() { step } else { "give it Options::secret" };
+        tracing::warn!(target: "gms::http", "{what}: {step}");
+    }
 }

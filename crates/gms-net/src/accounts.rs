@@ -10,10 +10,11 @@ mod owners;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::BorrowedFd;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gms_core::{Timestamp, clock};
+use gms_text::permissions::identified;
 use tokio::sync::watch;
 
 pub use keyless::{Keyless, Refusal, Unprotected};
@@ -171,20 +172,34 @@ impl Accounts {
     }
 }
 
-/// Returns a uid that the kernel has reported, unless it may stand for any user.
-///
-/// In a user namespace, the kernel reports all users without a mapping as one, usually 65534: see
-/// `user_namespaces(7)`. That may be the member's own number too.
-pub fn identified(uid: u32) -> Option<u32> {
-    static UNMAPPED: LazyLock<Option<u32>> = LazyLock::new(|| {
-        let read = |path| std::fs::read_to_string(path).ok();
-        let maps_all = read("/proc/self/uid_map")?.split_whitespace().eq(["0", "0", "4294967295"]);
-        if maps_all {
-            return None;
+/// Returns the user at the other end of a Unix socket, from what the kernel has reported.
+pub fn socket_peer(uid: u32, pid: Option<i32>) -> Option<u32> {
+    // Older releases of gVisor describe the process that asks, in place of its peer.
+    let is_this_process = pid == Some(rustix::process::getpid().as_raw_pid());
+    if is_this_process { None } else { identified(uid) }
+}
+
+/// Where a member takes commands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Entrance {
+    /// A TCP port on loopback.
+    Port,
+    /// A Unix socket.
+    Socket,
+}
+
+impl Entrance {
+    /// Returns why this process could not recognise even its own user there, if so.
+    pub fn why_blind(self) -> Option<&'static str> {
+        if identified(rustix::process::geteuid().as_raw()).is_none() {
+            return Some("every user outside its user namespace appears under the member's own uid");
         }
-        Some(read("/proc/sys/kernel/overflowuid").and_then(|it| it.trim().parse().ok()).unwrap_or(65534))
-    });
-    (Some(uid) != *UNMAPPED).then_some(uid)
+        let names_users = match self {
+            Self::Port => SocketOwners::open().is_ok_and(|owners| owners.knows_tcp()),
+            Self::Socket => !crate::platform::invents_peers(),
+        };
+        (!names_users).then_some("this system does not name them")
+    }
 }
 
 #[cfg(test)]
@@ -212,6 +227,12 @@ mod tests {
                 assert_eq!(accounts.is_operator_now(uid), Some(expected), "{uid}: {accounts:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_peer_with_our_own_pid_is_unknown() {
+        let own = std::process::id().cast_signed();
+        assert_eq!([Some(own), Some(own + 1), None].map(|pid| socket_peer(0, pid)), [None, Some(0), Some(0)]);
     }
 
     #[test]

@@ -35,6 +35,19 @@ pub(crate) fn sock_diag() -> io::Result<OwnedFd> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Whether the kernel reports a peer's process even for a Unix socket that has no peer.
+#[cfg(target_os = "linux")]
+pub(crate) fn invents_peers() -> bool {
+    use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
+    let Ok(socket) = std::os::unix::net::UnixDatagram::unbound() else { return false };
+    getsockopt(&socket, PeerCredentials).is_ok_and(|peer| peer.pid() != 0)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn invents_peers() -> bool {
+    false
+}
+
 fn send_first<'a>(
     socket: BorrowedFd<'_>,
     mut datagrams: impl Iterator<Item = (SocketAddr, &'a [u8])>,

@@ -224,6 +224,78 @@ fn by_default_other_users_give_no_commands() {
     );
 }
 
+#[test]
+#[ignore = "needs root"]
+fn a_member_that_cannot_name_callers_says_so() {
+    on_packaged_host(
+        r#"
+        nobody() { unshare --map-user 65534 --map-group 65534 gms "$@"; }
+        flags='--insecure --voters 1 --socket /run/s'
+        says "warning.*can't tell which users call" nobody doctor $flags
+        unshare --map-user 65534 --map-group 65534 gms run $flags 2> /run/log & member=$!
+        gms wait
+        says "can't tell which users call at its port.*--http-secret" cat /run/log
+        for at in 127.0.0.1:7780 unix:/run/s; do
+            refuses 'asks: start it with --http-secret, and send that to its port' nobody undrain --at $at
+        done
+        kill $member; wait
+        echo word > /run/secret; chmod 600 /run/secret
+        nobody run $flags --http-secret /run/secret 2> /run/log &
+        gms wait
+        says 'no longer drains' nobody undrain --http-secret /run/secret
+        refuses '' grep "can't tell" /run/log
+        "#,
+    );
+}
+
+/// gVisor has no `sock_diag` and no `/proc/self/mem`. That of 2022 also reports a wrong peer at a Unix socket.
+#[test]
+#[ignore = "needs root and gVisor"]
+fn under_gvisor_no_stranger_commands() {
+    let dir = TempDir::new().unwrap();
+    let state = format!("--root={}", dir.path().display());
+    let sandbox = [&state, "--network=none", "--ignore-cgroups", "do"];
+    gms_lab::require(&[&["runsc"][..], &sandbox, &["true"]].concat());
+    let script = r#"
+        mkdir /run/test; cd /run/test; cp "$0" gms
+        ./gms run --insecure --voters 1 --name planted --socket s --socket-mode 666 2> log &
+        ./gms wait --timeout 50s
+        ! grep planted /proc/$!/cmdline || exit 1
+        grep "can't tell which users call at its port" log
+        ./gms doctor --insecure | grep "warning.*can't tell which users call at its port"
+        setpriv --reuid 902 --regid 902 --clear-groups ./gms leave --at unix:s 2>&1 | grep 'only operators'
+        "#;
+    let mut command = build("runsc", &sandbox);
+    let (code, stdout, stderr) = streams(command.args(["sh", "-exc", script]).arg(gms(&[]).get_program()));
+    assert_eq!(code, 0, "{stderr}\n{stdout}");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn root_trusts_no_login_account_by_default() {
+    on_packaged_host(
+        r#"
+        for uid in 1000 100000; do
+            as $uid $uid gms run --member-timeout 1s &
+            other gms wait --ready
+            for command in 'lock x true' members drain; do
+                refuses "uid $uid listens there, and root trusts no login account" gms $command
+            done
+            says mine gms lock x --at 127.0.0.1:7780 echo mine
+            says mine other gms lock x echo mine
+            GMS_AT=127.0.0.1:7780 gms leave; wait
+        done
+        # These are the package's user and the image's.
+        for uid in 901 65532; do
+            as $uid $uid gms run --member-timeout 1s &
+            gms wait --ready
+            says mine gms lock x echo mine
+            gms leave; wait
+        done
+        "#,
+    );
+}
+
 //= docs/protocol.md#wr-36
 #[test]
 #[ignore = "needs root"]

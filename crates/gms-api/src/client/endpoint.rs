@@ -34,7 +34,7 @@ pub(super) struct Endpoint {
     /// The path of a Unix socket.
     pub(super) socket: Option<String>,
     pub(super) pool: Pool,
-    account: FirstAccount,
+    pub(super) account: FirstAccount,
     is_https: bool,
     tls: Option<TlsConnector>,
 }

@@ -4,11 +4,12 @@
 //! not grow with the number of sockets. Only Linux has it. Elsewhere, every owner is unknown.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Mutex, PoisonError};
 
 use gms_core::member::canonical;
+use gms_text::permissions::identified;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::SockRef;
 
@@ -33,9 +34,10 @@ const INODE_AT: usize = 84;
 #[derive(Debug)]
 pub struct SocketOwners(Mutex<OwnedFd>);
 
-/// A socket that a process holds.
+/// A socket of this host.
 struct Found {
-    uid: u32,
+    /// `None` once its process has closed it, and until a listener has accepted it.
+    uid: Option<u32>,
     is_listener: bool,
 }
 
@@ -56,7 +58,7 @@ impl SocketOwners {
         // After a reset, another user's connection may have taken the same addresses.
         let is_still_connected = SockRef::from(connection).peer_addr().is_ok();
         // If no connection has these addresses, the kernel returns a listener at the peer's port.
-        (is_still_connected && !found.is_listener).then_some(found.uid)
+        if is_still_connected && !found.is_listener { found.uid } else { None }
     }
 
     /// Returns the user who listens where this process has opened a TCP connection to.
@@ -64,17 +66,36 @@ impl SocketOwners {
     /// The other end of the connection itself has no owner until the listener accepts it.
     pub fn of_listener(&self, connection: &impl AsFd) -> Option<u32> {
         let (_, peer) = local_ends(connection)?;
+        self.listener_at(peer)?.uid
+    }
+
+    /// Returns whether this host has the other end of a TCP connection, even if that is closed.
+    ///
+    /// A NAT rule can lead a connection from loopback into a container.
+    pub fn ends_here(&self, connection: &impl AsFd) -> bool {
+        local_ends(connection).is_some_and(|(own, peer)| self.find(TCP, peer, own).is_some())
+    }
+
+    /// Tries a lookup, because a kernel may lack the module `tcp_diag`.
+    pub(super) fn knows_tcp(&self) -> bool {
+        let loopbacks = [SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), (Ipv6Addr::LOCALHOST, 0).into()];
+        let Ok(listener) = TcpListener::bind(&loopbacks[..]) else { return false };
+        listener.local_addr().is_ok_and(|at| self.listener_at(at).is_some())
+    }
+
+    fn listener_at(&self, at: SocketAddr) -> Option<Found> {
         let nowhere: IpAddr =
-            if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        Some(self.find(TCP, peer, SocketAddr::new(nowhere, 0))?.uid)
+            if at.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        self.find(TCP, at, SocketAddr::new(nowhere, 0))
     }
 
     /// Returns the user who receives the UDP datagrams that `own` sends to `peer`.
     pub fn of_udp_peer(&self, own: SocketAddr, peer: SocketAddr) -> Option<u32> {
         // For UDP, the kernel takes the addresses of a packet, and not those of the socket.
-        Some(self.find(UDP, canonical(own), canonical(peer))?.uid)
+        self.find(UDP, canonical(own), canonical(peer))?.uid
     }
 
+    /// Leaves out the sockets of users that this user namespace can't tell apart.
     fn find(&self, protocol: u8, source: SocketAddr, destination: SocketAddr) -> Option<Found> {
         if source.is_ipv4() != destination.is_ipv4() {
             return None;
@@ -87,12 +108,13 @@ impl SocketOwners {
         let has_found =
             length == ANSWER_BYTES && answer[TYPE_AT..].starts_with(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
         let number = |at: usize| answer[at..].first_chunk().copied().map(u32::from_ne_bytes);
-        // A socket that its process has closed has no inode, and the kernel then reports root as its owner.
-        if !has_found || number(INODE_AT)? == 0 {
+        if !has_found {
             return None;
         }
-        let uid = super::identified(number(UID_AT)?)?;
-        Some(Found { uid, is_listener: answer[STATE_AT] == TCP_LISTEN })
+        let uid = identified(number(UID_AT)?)?;
+        // A socket that its process has closed has no inode, and the kernel then reports root as its owner.
+        let is_held = number(INODE_AT)? != 0;
+        Some(Found { uid: is_held.then_some(uid), is_listener: answer[STATE_AT] == TCP_LISTEN })
     }
 }
 
@@ -137,7 +159,7 @@ fn request(protocol: u8, source: SocketAddr, destination: SocketAddr) -> Vec<u8>
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
+    use std::net::{Shutdown, TcpStream, UdpSocket};
 
     use super::*;
 
@@ -157,6 +179,7 @@ mod tests {
         assert_eq!(owners.of_caller(&server), own_uid(), "it still waits for an answer");
         drop(listener);
         assert_eq!(owners.of_listener(&client), None);
+        assert!(owners.ends_here(&client));
         drop(client);
         assert_eq!(owners.of_caller(&server), None);
     }

@@ -1,7 +1,7 @@
 //! Asks the kernel which user listens at `--socket` or `--http`.
 
 use gms_core::platform::IS_LINUX;
-use gms_net::accounts::SocketOwners;
+use gms_net::accounts::{SocketOwners, socket_peer};
 use rustix::process::geteuid;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
@@ -14,7 +14,8 @@ pub(super) async fn find(args: &RunArgs) -> Option<(String, u32)> {
     if let Some(path) = &args.outside.socket
         && let Ok(stream) = UnixStream::connect(path).await
     {
-        return Some((format!("unix:{}", path.display()), stream.peer_cred().ok()?.uid()));
+        let peer = stream.peer_cred().ok()?;
+        return Some((format!("unix:{}", path.display()), socket_peer(peer.uid(), peer.pid())?));
     }
     let HttpAddr::At(at) = args.outside.http else { return None };
     let stream = timeout(PATIENCE, TcpStream::connect(at)).await.ok()?.ok()?;

@@ -148,6 +148,7 @@ pub(crate) fn doctor(args: &RunArgs) -> Result<Code, Failure> {
     }
     findings.extend(outdated_join);
     findings.extend(permissions::look(args, is_service, &findings));
+    findings.extend(rights::blindness(args));
     let hook = args.outside.on_event.as_deref().filter(|hook| executable::check(hook).is_ok());
     let hook = hook.and_then(executable::interpreter_doubt).map(|why| format!("--on-event {why}"));
     findings.extend(hook.map(|why| Finding::new(Grade::Warning, "settings", why, "repair that program")));

@@ -4,9 +4,10 @@
 
 use gms_core::member::Access;
 use gms_core::view::View;
+use gms_net::accounts::Entrance;
 
 use super::{Finding, Grade, member, settings};
-use crate::args::RunArgs;
+use crate::args::{HttpAddr, RunArgs};
 use crate::daemon::operators;
 
 const ABOUT: &str = "operators";
@@ -69,4 +70,21 @@ pub(super) fn judge(args: &RunArgs, mut members: Members) -> Vec<Finding> {
         findings.push(Finding::ok(ABOUT, format!("only operators can {command} on {seen}")));
     }
     findings
+}
+
+/// Reports where a member with these settings, in this process's place, could not recognise its operators.
+pub(super) fn blindness(args: &RunArgs) -> Vec<Finding> {
+    let outside = &args.outside;
+    let Ok(accounts) = operators::accounts(outside) else { return Vec::new() };
+    let port = if let HttpAddr::At(addr) = outside.http { Some(addr) } else { None };
+    if port.is_some() && outside.http_secret.is_some() {
+        return Vec::new();
+    }
+    let port = port.filter(|addr| addr.ip().to_canonical().is_loopback()).map(|_| Entrance::Port);
+    let socket = outside.socket.as_ref().map(|_| Entrance::Socket);
+    let finding = |at| {
+        let (what, next) = gms_http::daemon::blindness(at, accounts.operators())?;
+        Some(Finding::new(Grade::Warning, ABOUT, what, next))
+    };
+    port.into_iter().chain(socket).filter_map(finding).collect()
 }
