@@ -33,19 +33,35 @@ type diagAnswer struct {
 	uid    uint32
 }
 
-// listenerUID returns who owns the socket that listens at an address of this host. The kernel chooses
-// as it does for a connection, so it also finds a listener on a wildcard.
-func listenerUID(at *net.TCPAddr) (uid uint32, isFound bool) {
-	// The remote port and address stay zero, which finds the listener.
+// peerUID returns who listens at the other end of a Unix socket.
+func peerUID(conn *net.UnixConn) (uid uint32, isFound bool) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, false
+	}
+	err = raw.Control(func(fd uintptr) {
+		if peer, err := syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
+			uid, isFound = peer.Uid, true
+		}
+	})
+	return uid, isFound && err == nil
+}
+
+// ownerUID returns who owns the socket at an address of this host. With a zero remote end, the kernel
+// chooses a listener as it does for a connection, so it also finds one on a wildcard.
+func ownerUID(at, remote *net.TCPAddr) (uid uint32, isFound bool) {
 	request := diagRequest{family: syscall.AF_INET6, protocol: syscall.IPPROTO_TCP, states: stateListening}
 	request.header = syscall.NlMsghdr{Len: uint32(unsafe.Sizeof(request)), Type: sockDiagByFamily, Flags: syscall.NLM_F_REQUEST}
 	request.cookie = [2]uint32{noCookie, noCookie}
 	binary.BigEndian.PutUint16(request.port[:], uint16(at.Port))
+	binary.BigEndian.PutUint16(request.remotePort[:], uint16(remote.Port))
 	if ip := at.IP.To4(); ip != nil {
 		request.family = syscall.AF_INET
 		copy(request.ip[:], ip)
+		copy(request.remoteIP[:], remote.IP.To4())
 	} else {
 		copy(request.ip[:], at.IP)
+		copy(request.remoteIP[:], remote.IP)
 	}
 	// A listener that is bound to an interface is found only through that one.
 	if at.IP.IsLoopback() {

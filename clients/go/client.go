@@ -93,6 +93,7 @@ func New(config Config) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
+		e.account.isDefault = config.At == nil && os.Getenv("GMS_AT") == ""
 		c.endpoints = append(c.endpoints, e)
 	}
 	if len(c.endpoints) == 0 {

@@ -95,7 +95,7 @@ func (p *proof) send(ctx context.Context, e *endpoint) error {
 	if err != nil {
 		return err
 	}
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", e.socket)
+	conn, err := e.dial(ctx, "unix", e.socket)
 	if err != nil {
 		return e.failed(err)
 	}

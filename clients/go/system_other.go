@@ -34,8 +34,9 @@ func now() time.Duration {
 // proof returns no id, because proof of death needs Linux.
 func (e *endpoint) proof(context.Context, string) (string, error) { return "", nil }
 
-// listenerUID finds no owner, because the lookup needs Linux.
-func listenerUID(*net.TCPAddr) (uid uint32, isFound bool) { return 0, false }
+// These find no owner, because the lookups need Linux.
+func ownerUID(_, _ *net.TCPAddr) (uid uint32, isFound bool) { return 0, false }
+func peerUID(*net.UnixConn) (uid uint32, isFound bool)      { return 0, false }
 
 type killTimer struct{}
 

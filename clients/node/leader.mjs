@@ -5,7 +5,9 @@
 //
 // The rules are those of docs/reference/clients.md.
 
-import { closeSync, existsSync, openSync, readFileSync, readlinkSync, readSync, realpathSync } from "node:fs";
+import {
+  closeSync, existsSync, lstatSync, openSync, readFileSync, readlinkSync, readSync, realpathSync,
+} from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { connect } from "node:net";
@@ -50,51 +52,83 @@ function warnOnce(message) {
 //
 // Another host or a NAT rule shows no owner, and is not checked. But a program can hide by closing its listener
 // after it has accepted. So a loopback address that had an owner must still have one.
+//
+// A new client has no first account to go by. So at the default address, which nobody has asked for, root refuses
+// the accounts that people log in to. A user's trial would otherwise hand out root's turns.
 const accounts = new Map();
+const isDefault = !process.env.GMS_AT;
+// A system's account, one of systemd's DynamicUser=, an image's nonroot, or nobody.
+const isService = (uid) => uid < 1000 || (61184 <= uid && uid <= 65534);
+// No listener, although the address has connections. Behind a NAT rule, it would have none.
+const HIDDEN = -1;
+const NONE = -2;
 
-/** Returns an agent that checks each new TCP connection. */
+/** Returns an agent that checks each new connection. */
 function newAgent(at, protocol) {
   const agent = new protocol.Agent({ keepAlive: true, timeout: IDLE_MAX });
-  if (socketOf(at)) return agent;
   const create = agent.createConnection.bind(agent);
-  agent.createConnection = (...options) => {
-    const socket = create(...options);
-    // The request and the TLS handshake wait for the same event, so this must come first.
-    return socket.prependOnceListener("connect", () => {
-      const objection = checkAccount(at, socket);
-      if (objection) socket.destroy(new Error(objection));
-    });
-  };
+  agent.createConnection = (...options) => checked(at, create(...options));
   return agent;
 }
 
+function checked(at, socket) {
+  // The request and the TLS handshake wait for the same event, so this must come first.
+  return socket.prependOnceListener("connect", () => {
+    const objection = socketOf(at) ? checkSocket(at) : checkPort(at, socket);
+    if (objection) socket.destroy(new Error(objection));
+  });
+}
+
 /** Returns why nothing may be sent on this new connection, if so. */
-function checkAccount(at, { localAddress, remoteAddress, remotePort }) {
+function checkPort(at, { localAddress, remoteAddress, remotePort }) {
   if (!remoteAddress) return "the connection was closed";
   const ip = remoteAddress.replace(/^::ffff:(?=.*\.)|%.*/, "");
   const isLoopback = ip.startsWith("127.") || ip === "::1";
   if (!isLoopback && remoteAddress !== localAddress) return;
-  const uid = listenerUid(ip, remotePort);
-  const first = accounts.get(at);
-  if (uid === undefined) {
-    if (isLoopback && first !== undefined) return "the program that took the connection no longer listens";
-  } else if (first === undefined || uid === first || uid === 0) {
-    accounts.set(at, first ?? uid);
-  } else {
-    const objection =
-      `the user with uid ${uid} listens there now, and not the one with uid ${first} that answered first: ` +
-      "stop that program, or restart this one";
-    // Renewals and releases report no errors.
-    warnOnce(`${at}: ${objection}`);
-    return objection;
+  let uid = listenerUid(ip, remotePort, false);
+  // Linux lists the listeners first, but gVisor does not.
+  if (uid < 0) uid = listenerUid(ip, remotePort, true);
+  const refusesLogins = isDefault && process.geteuid() === 0;
+  if (uid < 0) {
+    const hides = (isLoopback && accounts.has(at)) || (refusesLogins && uid === HIDDEN);
+    return hides ? "the program that took the connection no longer listens" : undefined;
+  }
+  if (!refusesLogins || isService(uid)) return admit(at, uid);
+  const why = "listens there, and root trusts no login account by default";
+  return refuse(at, uid, `${why}: stop that program, or name the address in GMS_AT`);
+}
+
+/** The owner of a link chooses where it leads, so that one counts. */
+function checkSocket(at) {
+  try {
+    return admit(at, lstatSync(socketOf(at)).uid);
+  } catch (error) {
+    return error.message;
   }
 }
 
-function listenerUid(ip, port) {
-  const find = (table, ...ips) => findListener(`/proc/net/${table}`, ips.map((each) => kernelAddress(each, port)));
+function admit(at, uid) {
+  const first = accounts.get(at) ?? uid;
+  accounts.set(at, first);
+  if (uid === first || uid === 0) return;
+  const why = `listens there now, and not the one with uid ${first} that answered first`;
+  return refuse(at, uid, `${why}: stop that program, or restart this one`);
+}
+
+function refuse(at, uid, why) {
+  const objection = `the user with uid ${uid} ${why}`;
+  // Renewals and releases report no errors.
+  warnOnce(`${at}: ${objection}`);
+  return objection;
+}
+
+function listenerUid(ip, port, readsAll) {
+  const find = (table, ...ips) =>
+    findListener(`/proc/net/${table}`, ips.map((each) => kernelAddress(each, port)), readsAll);
   if (ip.includes(":")) return find("tcp6", ip, "::");
   // Two accounts can't listen on overlapping addresses, so a match in the first table settles it.
-  return find("tcp", ip, "0.0.0.0") ?? find("tcp6", `::ffff:${ip}`, "::ffff:0.0.0.0", "::");
+  const uid = find("tcp", ip, "0.0.0.0");
+  return uid >= 0 ? uid : Math.max(uid, find("tcp6", `::ffff:${ip}`, "::ffff:0.0.0.0", "::"));
 }
 
 /** Spells an address as /proc/net does: in words of 32 bits, each in the host's byte order. */
@@ -108,21 +142,27 @@ function kernelAddress(ip, port) {
 }
 
 /** Returns the owner of the first of these addresses that has a listener. */
-function findListener(table, wanted) {
+function findListener(table, wanted, readsAll) {
   const LISTENING = "0A";
   const owners = [];
+  let without = NONE;
   try {
     for (const row of rowsOf(table)) {
       const [number, address, , state, , , , uid] = row.trim().split(/ +/, 8);
       if (number === "sl") continue; // The heading.
-      if (state !== LISTENING) break; // Listeners come first.
-      if (wanted.includes(address)) owners[wanted.indexOf(address)] = Number(uid);
-      if (address === wanted[0]) break;
+      if (state === LISTENING) {
+        if (wanted.includes(address)) owners[wanted.indexOf(address)] = Number(uid);
+        if (address === wanted[0]) break;
+      } else if (!readsAll) {
+        break;
+      } else if (address === wanted[0]) {
+        without = HIDDEN;
+      }
     }
   } catch {
-    return undefined;
+    return NONE;
   }
-  return owners.find((uid) => uid !== undefined);
+  return owners.find((uid) => uid !== undefined) ?? without;
 }
 
 /** Reads less than a row at a time. The kernel finds rows on demand, and all together take milliseconds. */
@@ -187,7 +227,8 @@ async function request(member, path, body, timeout, signal) {
 
 /** Asks a local member to watch this process. The connection must stay open, so it bypasses `http`. */
 async function sendProof(path) {
-  const socket = connect({ path, allowHalfOpen: true }).setEncoding("latin1").on("error", () => {});
+  const socket = checked(`unix:${path}`, connect({ path, allowHalfOpen: true }));
+  socket.setEncoding("latin1").on("error", () => {});
   socket.setTimeout(OPEN_TIMEOUT, () => socket.destroy(new Error("the member did not answer in time")));
   try {
     const bootId = "/proc/sys/kernel/random/boot_id";

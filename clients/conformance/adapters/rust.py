@@ -39,7 +39,9 @@ class Job:
         self._state = Path(f"/proc/{os.getpid()}/fd/{descriptor}")
         self._name = name
         command = ["lead", "--log=warn"] if verb == "role" else ["lock", f"--conflict-exit-code={HELD}"]
-        command += [options["name"], f"--at={os.environ['GMS_AT']}", "--stop-timeout=20s"]
+        command += [options["name"], "--stop-timeout=20s"]
+        if at := os.environ["GMS_AT"]:
+            command.append(f"--at={at}")
         command += [flag.format(options[key]) for key, flag in FLAGS.items() if key in options]
         command += ["--", "bash", str(WORK), name, str(self._state), *options]
         # A case that kills the adapter means to kill the client.

@@ -50,6 +50,7 @@ class BaseClient:
             grace: Seconds that work gets to finish its step after a handover or `close`. Shards are renewed
                 for this long after their loop has ended, and `AsyncTurn.run` cancels its work only then.
         """
+        is_default = at is None and not os.environ.get("GMS_AT")
         if at is None:
             at = os.environ.get("GMS_AT") or default_address()
         addresses = split_addresses(at) if isinstance(at, str) else [address.strip() for address in at]
@@ -75,7 +76,7 @@ class BaseClient:
             except (OSError, ValueError) as error:
                 raise ValueError(f"can't read a CA's certificate from {ca}: {error}") from error
 
-        self._endpoints = [Endpoint(address, secret, context, timeout) for address in addresses]
+        self._endpoints = [Endpoint(address, secret, context, timeout, is_default) for address in addresses]
         self._clusters: dict[object, Cluster] = {}
         self._proof = proof
         self._grace = grace

@@ -50,7 +50,12 @@ class Endpoint:
     """One address of a member. Any thread may use it."""
 
     def __init__(
-        self, address: str, secret: str | None, tls: Callable[[], ssl.SSLContext], timeout: float
+        self,
+        address: str,
+        secret: str | None,
+        tls: Callable[[], ssl.SSLContext],
+        timeout: float,
+        is_default: bool,
     ) -> None:
         self.address = address
         self.timeout = timeout
@@ -65,7 +70,7 @@ class Endpoint:
         # By process, because a forked child would read its parent's answers.
         self._idle: defaultdict[object, list[tuple[float, Connection]]] = defaultdict(list)
         self._member_timeout = 0.0
-        self._account = Account(address)
+        self._account = Account(address, is_default)
 
     def member_timeout(self) -> float:
         if not self._member_timeout:
@@ -117,6 +122,7 @@ class Endpoint:
         try:
             sock.settimeout(timeout)
             sock.connect(self.socket_path)
+            self._account.check(sock)
         except OSError as error:
             sock.close()
             if isinstance(error, PermissionError):

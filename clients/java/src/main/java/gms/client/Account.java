@@ -8,6 +8,9 @@ import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
@@ -23,9 +26,14 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>Another host, a NAT rule or another system shows no owner, and is not checked. But a program can hide by closing
  * its listener after it has accepted. So a loopback address that had an owner must still have one.
+ *
+ * <p>A new client has no first account to go by. So at the default address, which nobody has asked for, root refuses
+ * the accounts that people log in to. A user's trial would otherwise hand out root's turns.
  */
 final class Account {
-    private static final long NONE = -1;
+    private static final long NONE = -2;
+    /** No listener, although the address has connections. Behind a NAT rule, it would have none. */
+    private static final long HIDDEN = -1;
     private static final HexFormat HEX = HexFormat.of().withUpperCase();
     private static final String ANY = "00000000";
     private static final String MAPPED = ANY + ANY + hex(new byte[] {0, 0, -1, -1});
@@ -33,6 +41,7 @@ final class Account {
     // Less than a row. The kernel finds rows on demand, and all of them together take milliseconds.
     private static final int PIECE = 128;
 
+    volatile boolean isDefault;
     private final String address;
     private final AtomicLong remembered = new AtomicLong(NONE);
     private final AtomicLong reported = new AtomicLong(NONE);
@@ -47,40 +56,76 @@ final class Account {
         if (!isLoopback && !peer.getAddress().equals(own)) {
             return;
         }
-        long uid = listenerUid(peer);
-        if (uid == NONE) {
-            if (isLoopback && remembered.get() != NONE) {
+        long uid = listenerUid(peer, false);
+        // Linux lists the listeners first, but gVisor does not.
+        if (uid < 0) {
+            uid = listenerUid(peer, true);
+        }
+        boolean refusesLogins = isDefault && isRoot();
+        if (uid < 0) {
+            boolean hadOwner = isLoopback && remembered.get() != NONE;
+            if (hadOwner || (refusesLogins && uid == HIDDEN)) {
                 throw new IOException("the program that took the connection no longer listens");
             }
-            return;
+        } else if (refusesLogins && !isService(uid)) {
+            throw refuse(uid, "listens there, and root trusts no login account by default: "
+                    + "stop that program, or name the address in GMS_AT");
+        } else {
+            admit(uid);
         }
-        long expected = remembered.updateAndGet(known -> known == NONE ? uid : known);
-        if (uid == expected || uid == 0) {
-            reported.set(NONE);
-            return;
-        }
-        // The warning of the outage may be long past, or never come if another address works.
-        if (reported.getAndSet(uid) != uid) {
-            Client.warn(address + ": the user with uid " + uid + " listens there now, and not the one with uid "
-                    + expected + " that answered first: stop that program, or restart this one");
-        }
-        throw new IOException("another user (uid " + uid + ") listens there now");
     }
 
-    private static long listenerUid(InetSocketAddress at) {
+    /** The same for a Unix socket. The owner of a link chooses where it leads, so that one counts. */
+    void check(Path socket) throws IOException {
+        if (socket.getFileSystem().supportedFileAttributeViews().contains("unix")) {
+            admit(Integer.toUnsignedLong((int) Files.getAttribute(socket, "unix:uid", LinkOption.NOFOLLOW_LINKS)));
+        }
+    }
+
+    private void admit(long uid) throws IOException {
+        long expected = remembered.updateAndGet(known -> known == NONE ? uid : known);
+        if (uid != expected && uid != 0) {
+            throw refuse(uid, "listens there now, and not the one with uid " + expected
+                    + " that answered first: stop that program, or restart this one");
+        }
+        reported.set(NONE);
+    }
+
+    private IOException refuse(long uid, String why) {
+        // The warning of the outage may be long past, or never come if another address works.
+        if (reported.getAndSet(uid) != uid) {
+            Client.warn(address + ": the user with uid " + uid + " " + why);
+        }
+        return new IOException("another user (uid " + uid + ") listens there now");
+    }
+
+    private static boolean isRoot() {
+        try {
+            return Files.getAttribute(Path.of("/proc/self"), "unix:uid").equals(0);
+        } catch (IOException | UnsupportedOperationException e) {
+            return false;
+        }
+    }
+
+    /** A system's account, one of systemd's DynamicUser=, an image's nonroot, or nobody. */
+    private static boolean isService(long uid) {
+        return uid < 1000 || (61184 <= uid && uid <= 65534);
+    }
+
+    private static long listenerUid(InetSocketAddress at, boolean readsAll) {
         String ip = hex(at.getAddress().getAddress());
         String port = ":" + HEX.toHexDigits((short) at.getPort());
         if (ip.length() > ANY.length()) {
-            return search("/proc/net/tcp6", List.of(ip + port, ANY.repeat(4) + port));
+            return search("/proc/net/tcp6", List.of(ip + port, ANY.repeat(4) + port), readsAll);
         }
         // Two accounts can't listen on overlapping addresses, so a match here settles it.
-        long uid = search("/proc/net/tcp", List.of(ip + port, ANY + port));
-        return uid != NONE ? uid
-                : search("/proc/net/tcp6", List.of(MAPPED + ip + port, MAPPED + ANY + port, ANY.repeat(4) + port));
+        long uid = search("/proc/net/tcp", List.of(ip + port, ANY + port), readsAll);
+        var mapped = List.of(MAPPED + ip + port, MAPPED + ANY + port, ANY.repeat(4) + port);
+        return uid >= 0 ? uid : Math.max(uid, search("/proc/net/tcp6", mapped, readsAll));
     }
 
     /** Returns the owner of the first of these addresses that has a listener. */
-    private static long search(String table, List<String> addresses) {
+    private static long search(String table, List<String> addresses, boolean readsAll) {
         long uid = NONE;
         int bestRank = addresses.size();
         // A channel would fail in an interrupted thread, which would pass for a missing listener.
@@ -90,14 +135,19 @@ final class Account {
             while (bestRank > 0) {
                 // The fields are number, address, remote address, state, three counters, and uid.
                 List<String> row = nextRow(in, unread);
-                // Listeners come first.
-                if (row.size() < 8 || !row.get(3).equals(LISTENING)) {
+                if (row.size() < 8) {
                     break;
                 }
                 int rank = addresses.indexOf(row.get(1));
-                if (rank >= 0 && rank < bestRank) {
-                    bestRank = rank;
-                    uid = Long.parseLong(row.get(7));
+                if (row.get(3).equals(LISTENING)) {
+                    if (rank >= 0 && rank < bestRank) {
+                        bestRank = rank;
+                        uid = Long.parseLong(row.get(7));
+                    }
+                } else if (!readsAll) {
+                    break;
+                } else if (rank == 0) {
+                    uid = Math.max(uid, HIDDEN);
                 }
             }
             return uid;

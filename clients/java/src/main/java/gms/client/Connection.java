@@ -50,7 +50,9 @@ final class Connection implements AutoCloseable {
     void connect(String socket, InetSocketAddress pinned, InetSocketAddress server, SSLContext tls, Account account)
             throws IOException {
         if (socket != null) {
-            channel.connect(UnixDomainSocketAddress.of(socket));
+            var path = UnixDomainSocketAddress.of(socket);
+            channel.connect(path);
+            account.check(path.getPath());
             in = new BufferedInputStream(Channels.newInputStream(channel));
             out = Channels.newOutputStream(channel);
             return;

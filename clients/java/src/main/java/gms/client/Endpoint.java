@@ -39,11 +39,11 @@ final class Endpoint {
     /** The path of the Unix socket, or null. */
     final String socket;
     final long timeout;
+    final Account account;
     volatile long avoidUntil = Long.MIN_VALUE;
     private final URI url;
     private final SSLContext tls;
     private final String headers;
-    private final Account account;
     private final Deque<Connection> idle = new ConcurrentLinkedDeque<>();
     private final AtomicBoolean sweepIsDue = new AtomicBoolean();
     private final Map<Optional<InetSocketAddress>, Session> sessions = new ConcurrentHashMap<>();

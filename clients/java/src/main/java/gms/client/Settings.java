@@ -89,7 +89,9 @@ public final class Settings {
             throw new IllegalArgumentException("the secret must be one line of text");
         }
         SSLContext context = tls == null && addresses.stream().anyMatch(a -> a.startsWith("https:")) ? readCa() : tls;
-        return addresses.stream().map(address -> new Endpoint(address, password, context, timeout)).toList();
+        var endpoints = addresses.stream().map(address -> new Endpoint(address, password, context, timeout)).toList();
+        endpoints.get(0).account.isDefault = at == null;
+        return endpoints;
     }
 
     private static String readSecret() {
