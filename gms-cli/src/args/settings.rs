@@ -7,7 +7,7 @@ use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -27,12 +27,16 @@ use crate::package;
 /// Flags that take a whole list as their one value.
 const LISTS_IN_ONE_VALUE: [&str; 3] = ["at", "log", "success-codes"];
 
-/// The file that the operator has named. It stays trusted for each reload.
-static NAMED: OnceLock<PathBuf> = OnceLock::new();
+/// The files that the operator has named. They stay trusted for each reload.
+static NAMED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// Lets any user own this file of settings, because the operator has named it.
 pub(crate) fn trust(file: &Path) {
-    NAMED.get_or_init(|| file.into());
+    named_files().push(file.into());
+}
+
+fn named_files() -> MutexGuard<'static, Vec<PathBuf>> {
+    NAMED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What a file sets, with the names of the flags.
@@ -58,7 +62,7 @@ impl Settings {
     pub(super) fn read_if_used(file: &Path, is_used: impl Fn(&Self) -> bool) -> Result<Self, Failure> {
         let opened = gms_text::open(file).map_err(|error| unreadable(file.display(), &error))?;
         let about = opened.metadata().map_err(|error| unreadable(file.display(), &error))?;
-        let is_named = NAMED.get().is_some_and(|named| named == file);
+        let is_named = named_files().iter().any(|named| named == file);
         let checked = if is_named { check_named(file, &about) } else { check_found(file, &about) };
         let Err(why) = checked else { return Self::read_from(opened, file) };
         // A stranger's pipe could hold this command up.
