@@ -5,7 +5,7 @@
 pub(crate) mod bash;
 mod code;
 
-pub(crate) use code::Code;
+pub(crate) use code::syntax;
 
 /// Stands for each byte of such text. No line of a crontab has it.
 const MASK: char = '\0';

@@ -7,7 +7,7 @@
 
 use regex::{Regex, RegexBuilder};
 
-use crate::shell::{self, Code, is_among};
+use crate::shell::{self, is_among};
 
 /// Matches `ps` where a command begins. So it skips `ssh HOST ps`.
 const SEARCH: &str = r"(?:^|[;&|(!{\n]|\b(?:if|then|exec|sudo) )\s*(?:[\w./-]*/)?(ps )";
@@ -24,7 +24,7 @@ const EARLY_ENDS: &str = "exit return exec eval kill set trap source .";
 
 /// Refuses a check that can't follow its service. The error names the cure, and not the text, which may hold secrets.
 pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
-    let syntax = Code::read(check).syntax;
+    let syntax = shell::syntax(check);
     // A check that asks for `$!` means to start a process in the background.
     let may_have_query = syntax.contains('&') && !check.contains("$!");
     if may_have_query && Regex::new(UNQUOTED_QUERY).expect("the pattern is valid").is_match(&syntax) {

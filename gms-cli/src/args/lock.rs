@@ -87,7 +87,6 @@ impl LockArgs {
         }
         let Some(command) = &self.command else { return Ok(self.program.clone()) };
         let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        let program = [shell.unwrap_or_else(|| bash::SH.into()), "-c".into(), command.clone()];
-        bash::correct(&program).map_err(Failure::usage)
+        Ok(vec![shell.unwrap_or_else(|| bash::SH.into()), "-c".into(), command.clone()])
     }
 }

@@ -24,7 +24,6 @@ use crate::blocking::Background;
 use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
 use crate::exit::{Code, Failure};
 use crate::schedule::Expression;
-use crate::shell::bash;
 use crate::{output, package};
 
 /// It comes last, because a table takes all settings that follow it.
@@ -78,7 +77,7 @@ fn check(file: &Path, skip_files: bool) -> Result<(), Failure> {
             gms_text::permissions::check_found(file, &about)
                 .map_err(|why| Failure::usage(format!("{} can't be used: {why}", file.display())))?;
         }
-        return job_file::check(file, &bytes, skip_files);
+        return job_file::check(file, &bytes);
     }
     let is_service = !skip_files && file == Path::new(package::SETTINGS) && package::unit_file().is_some();
     let settings = if is_service {
@@ -145,7 +144,7 @@ fn check_settings(
         }
         skip_files_in_new_dirs(&mut args, is_service);
         let mut host_mistakes = named_files::check(&args, http_ca.as_ref());
-        host_mistakes.extend(mistakes_of_job(settings, &matches));
+        host_mistakes.extend(mistake_of_job(settings, &matches));
         if let Err(Failure { sentence, .. }) = address_check {
             // The unit may override the address of a file that all hosts share.
             if is_service && package::unit_file().is_some() && package::has_hidden_settings() {
@@ -164,14 +163,12 @@ fn check_settings(
 }
 
 /// Returns why `gms lead` would refuse these settings on this host.
-fn mistakes_of_job(settings: &Settings, matches: &ArgMatches) -> Vec<String> {
-    let lacks_bash = |key| bash::require(key, matches.get_one::<String>(key).map(String::as_str)).err();
-    let mut mistakes = Vec::from_iter(["health_cmd", "on_failure"].into_iter().filter_map(lacks_bash));
-    let has_zone = settings.has("time-zone") || is_set("GMS_TIME_ZONE");
-    if !has_zone && let Some(schedule) = matches.get_one::<Expression>("schedule") {
-        mistakes.extend(conflicts::refuse_ignored_zone(schedule, |name| std::env::var(name).ok()).err());
+fn mistake_of_job(settings: &Settings, matches: &ArgMatches) -> Option<String> {
+    if settings.has("time-zone") || is_set("GMS_TIME_ZONE") {
+        return None;
     }
-    mistakes
+    let schedule = matches.get_one::<Expression>("schedule")?;
+    conflicts::refuse_ignored_zone(schedule, |name| std::env::var(name).ok()).err()
 }
 
 /// The member creates its state directory, and systemd the service's. So files there can't be checked before.

@@ -4,14 +4,6 @@
 
 use super::MASK;
 
-/// Two copies of a text, with [`MASK`] for what does not count. Offsets stay.
-pub(crate) struct Code {
-    /// Commands and operators. A substitution begins with `(`, and its end is masked. Comments are blank.
-    pub(crate) syntax: String,
-    /// All parts in which a `$` expands.
-    pub(crate) expanded: String,
-}
-
 /// A part of the text that has begun, and not yet ended.
 #[derive(Clone, Copy, PartialEq)]
 enum Open {
@@ -63,49 +55,42 @@ impl Open {
     }
 }
 
-impl Code {
-    pub(crate) fn read(text: &str) -> Self {
-        let mut code = Self { syntax: String::new(), expanded: String::new() };
-        let mut open = Vec::<Open>::new();
-        let mut before = ' ';
-        for (at, c) in text.char_indices() {
-            let outer = open.last().copied();
-            let is_literal = outer.is_some_and(Open::is_literal);
-            let is_escaped = before == '\\' && !is_literal;
-            let ended = open.pop_if(|part| !is_escaped && part.end() == c);
-            if ended.is_none() && !is_escaped && !is_literal {
-                open.extend(Open::beginning(&text[at..], before, outer));
-            }
-            let sign = match (ended, open.last()) {
-                _ if is_escaped => None,
-                (Some(Open::Subshell | Open::Comment), _) => Some(c),
-                (Some(_), _) => None,
-                (None, Some(Open::Comment)) => Some(' '),
-                (None, Some(part)) if !part.holds_commands() => None,
-                (None, _) => Some(if c == '`' { '(' } else { c }),
-            };
-            push(&mut code.syntax, c, sign);
-            push(&mut code.expanded, c, (!is_escaped && !is_literal).then_some(c));
-            // An escaped character has no effect on the next one.
-            before = if is_escaped { MASK } else { c };
+/// The commands and operators of `text`, with [`MASK`] for all else. Offsets stay.
+///
+/// A substitution begins with `(`, and its end is masked. Comments are blank.
+pub(crate) fn syntax(text: &str) -> String {
+    let mut syntax = String::new();
+    let mut open = Vec::<Open>::new();
+    let mut before = ' ';
+    for (at, c) in text.char_indices() {
+        let outer = open.last().copied();
+        let is_literal = outer.is_some_and(Open::is_literal);
+        let is_escaped = before == '\\' && !is_literal;
+        let ended = open.pop_if(|part| !is_escaped && part.end() == c);
+        if ended.is_none() && !is_escaped && !is_literal {
+            open.extend(Open::beginning(&text[at..], before, outer));
         }
-        code.mask_here_document();
-        code
+        let shown = match (ended, open.last()) {
+            _ if is_escaped => MASK,
+            (Some(Open::Subshell | Open::Comment), _) => c,
+            (Some(_), _) => MASK,
+            (None, Some(Open::Comment)) => ' ',
+            (None, Some(part)) if !part.holds_commands() => MASK,
+            (None, _) if c == '`' => '(',
+            (None, _) => c,
+        };
+        syntax.extend(std::iter::repeat_n(shown, c.len_utf8() / shown.len_utf8()));
+        // An escaped character has no effect on the next one.
+        before = if is_escaped { MASK } else { c };
     }
-
-    /// Masks all lines after a `<<`, because they may be input.
-    fn mask_here_document(&mut self) {
-        let Some(sign) = self.syntax.replace("<<<", "   ").find("<<") else { return };
-        let Some(length) = self.syntax[sign..].find('\n') else { return };
-        for copy in [&mut self.syntax, &mut self.expanded] {
-            let rest = copy.split_off(sign + length);
-            copy.extend(std::iter::repeat_n(MASK, rest.len()));
-        }
-    }
+    mask_here_document(&mut syntax);
+    syntax
 }
 
-/// Appends `shown` or a mask, with as many bytes as `original` has.
-fn push(copy: &mut String, original: char, shown: Option<char>) {
-    let shown = shown.unwrap_or(MASK);
-    copy.extend(std::iter::repeat_n(shown, original.len_utf8() / shown.len_utf8()));
+/// Masks all lines after a `<<`, because they may be input.
+fn mask_here_document(syntax: &mut String) {
+    let Some(sign) = syntax.replace("<<<", "   ").find("<<") else { return };
+    let Some(length) = syntax[sign..].find('\n') else { return };
+    let rest = syntax.split_off(sign + length);
+    syntax.extend(std::iter::repeat_n(MASK, rest.len()));
 }

@@ -15,7 +15,6 @@ use crate::environment_file::assignments;
 use crate::exit::Failure;
 use crate::output;
 use crate::schedule::Expression;
-use crate::shell::bash;
 
 /// The variable with the job's shell command.
 const COMMAND: &str = "COMMAND";
@@ -33,8 +32,7 @@ pub(super) fn is_one(bytes: &[u8]) -> bool {
     lines.any(|line| line.starts_with("GMS_") || line.starts_with(COMMAND))
 }
 
-/// `skip_files` omits the checks that depend on this host.
-pub(super) fn check(file: &Path, bytes: &[u8], skip_files: bool) -> Result<(), Failure> {
+pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
     let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
     for (line, name, value) in assignments(bytes) {
@@ -67,12 +65,6 @@ pub(super) fn check(file: &Path, bytes: &[u8], skip_files: bool) -> Result<(), F
         && let Some(warning) = outside::warning(command)
     {
         output::warn(&format!("{}, line {line}: {warning}", file.display()));
-    }
-    for name in [COMMAND, CHECK, MEMBER_CHECK, "GMS_ON_FAILURE"] {
-        if !skip_files && let Err(why) = bash::require(name, value(name).as_deref()) {
-            let (line, _) = set[name];
-            mistakes.push(at(line, &why));
-        }
     }
     // A file without a command may hold the variables of a member.
     if value(COMMAND).is_some() && value(CHECK).is_none() && value(MEMBER_CHECK).is_some() {
@@ -124,7 +116,7 @@ mod tests {
             ("GMS_SCHEDULE=@monthly\0", "whole file"),
         ] {
             let text = format!("COMMAND='a\nb' \\\n  c\n{line}\n").into_bytes();
-            let said = check(Path::new("f"), &text, false).unwrap_err().sentence;
+            let said = check(Path::new("f"), &text).unwrap_err().sentence;
             assert!(is_one(&text) && said.starts_with("f, line 4: ") && said.contains(mistake), "{said}");
         }
     }
@@ -137,8 +129,7 @@ mod tests {
             (b"COMMAND=echo \\\r\n a", "line 2: systemd skips this line"),
             (b"COMMAND=echo caf\xe9", "line 1: systemd skips the whole file"),
         ] {
-            let said =
-                check(Path::new("f"), &[above, b"\nGMS_SCHEDULE='0 3 * * *'\n"].concat(), false).unwrap_err();
+            let said = check(Path::new("f"), &[above, b"\nGMS_SCHEDULE='0 3 * * *'\n"].concat()).unwrap_err();
             assert!(said.sentence.contains(mistake), "{said}");
         }
     }
@@ -150,7 +141,7 @@ mod tests {
             b"; a\n COMMAND = echo it's\nGMS_SCHEDULE=\"0 3 * * *\" \nGMS_PRIORITY=\nA=b",
             b"\xef\xbb\xbf# a\r\n# caf\xe9\r\nCOMMAND=true\r\nGMS_SCHEDULE=@daily\r\n",
         ] {
-            check(Path::new("f"), file, false).unwrap();
+            check(Path::new("f"), file).unwrap();
         }
         assert!(!is_one(b"# GMS_NAME\nname = \"a\""));
     }

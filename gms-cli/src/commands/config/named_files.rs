@@ -8,7 +8,7 @@ use gms_quic::TlsFiles;
 
 use crate::args::RunArgs;
 use crate::daemon::operators;
-use crate::daemon::run::{check_hook_writers, check_shell, check_socket, hook_mistake, stored_seeds};
+use crate::daemon::run::{check_hook_writers, check_socket, hook_mistake, stored_seeds};
 use crate::exit::Failure;
 use crate::files::{read_keys, read_secret, read_text};
 
@@ -25,7 +25,6 @@ pub(super) fn check(args: &RunArgs, http_ca: Option<&PathBuf>) -> Vec<String> {
     failures.extend(outside.socket.as_ref().and_then(|path| check_socket(path).err()));
     failures.extend(stored_seeds(args).err());
     failures.extend(check_hook_writers(args).err());
-    failures.extend(check_shell(args).err());
     let mut wrong: Vec<String> = failures.into_iter().map(|failure| failure.sentence).collect();
     if let (Some(cert), Some(key), Some(ca)) = (quic.tls_cert, quic.tls_key, quic.tls_ca) {
         wrong.extend(TlsFiles { cert, key, ca }.check(&args.cluster).err().map(|error| error.to_string()));

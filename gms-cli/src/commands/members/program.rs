@@ -37,7 +37,7 @@ pub(super) async fn run(
     resync: Option<Duration>,
     lists: watch::Receiver<Delivery>,
 ) -> Result<Code, Failure> {
-    let line = crate::shell::bash::correct(line).map_err(Failure::usage)?;
+    let line = crate::shell::bash::correct(line);
     let program = Path::new(&line[0]);
     executable::check(program).map_err(Failure::usage)?;
     executable::check_writers(program).map_err(Failure::usage)?;

@@ -18,7 +18,6 @@ use crate::crontab::{Crontab, Entry, Format, JOBS_MAX, Remark};
 use crate::daemon::executable;
 use crate::daemon::jobs::{Account, CronFile, FileState, Roster, Source, Task};
 use crate::exit::Failure;
-use crate::shell::bash;
 
 /// The limit per file. A file that is not a crontab at all would have a mistake on every line.
 const MISTAKES_SHOWN: usize = 10;
@@ -202,9 +201,6 @@ impl Loader<'_> {
         let account = known.or_insert_with(|| account(entry.user.as_deref(), args)).clone()?;
         let shell = entry.variable("SHELL").map(Path::new);
         shell.map_or(Ok(()), executable::check).map_err(|why| format!("its SHELL {why}"))?;
-        let shell = entry.variable("SHELL").unwrap_or(bash::SH);
-        bash::shell_for(&entry.command, shell).map_err(|why| format!("the command {why}"))?;
-        bash::require("on-failure", entry.options.on_failure.as_deref())?;
         let (sendmail, keeps_environment) = (args.sendmail.clone(), args.keep_env);
         let task = Arc::new(Task { file: path.into(), entry, account, sendmail, keeps_environment });
         tasks.insert(task.entry.name.clone(), Arc::clone(&task));

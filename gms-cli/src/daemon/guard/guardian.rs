@@ -33,6 +33,7 @@ use crate::args::GuardArgs;
 use crate::daemon::{executable, realtime};
 use crate::exit::{Code, Failure};
 use crate::platform::set_parent_process_death_signal;
+use crate::shell::bash;
 use crate::title;
 
 /// How long a program may take to end after its member is gone, unless the lease ends first. If the member was a majority by itself, its
@@ -89,7 +90,8 @@ fn become_program(args: &GuardArgs, gate: OwnedFd, guardian: Pid) -> Failure {
     }
     // Guardians are known by their title, and are killed last.
     title::show(b"gms\0guard\0gate\0");
-    let [program, rest @ ..] = args.program.as_slice() else { return Failure::usage("no program is named") };
+    let words = bash::correct(&args.program);
+    let [program, rest @ ..] = words.as_slice() else { return Failure::usage("no program is named") };
     let mut command = Command::new(program);
     command.env_remove(REALTIME).env_remove(LINGER);
     let Some(mut command) = gate::wait(gate, command) else { std::process::exit(NOT_RUN) };

@@ -47,20 +47,26 @@ impl Launch {
         }
         // System users often have a home that does not exist.
         std::env::set_current_dir(variable("HOME")).or_else(|_| std::env::set_current_dir("/"))?;
-        let chosen = bash::shell_for(&self.command, variable("SHELL"));
-        let chosen = chosen.map_err(|why| io::Error::other(format!("the command {why}")))?;
-        let mut shell = Command::new(chosen);
-        if chosen != variable("SHELL") {
-            // As in dash under cron, `echo` then reads backslashes, and braces stay as they are.
-            shell.args(["-O", "xpg_echo", "+B"]);
-        }
-        shell
-            .args(["-c", &self.command])
-            .env_clear()
-            .envs(&self.variables)
-            .stdin(in_memory(self.input.as_bytes())?);
+        let mut shell = shell_command(variable("SHELL"), &self.command);
+        shell.env_clear().envs(&self.variables).stdin(in_memory(self.input.as_bytes())?);
         Ok(shell)
     }
+}
+
+/// Runs `text` in `shell`, or in a bash that comes as close to that as it can.
+fn shell_command(shell: &str, text: &str) -> Command {
+    let Some(stand_in) = bash::in_place_of(shell) else {
+        let mut command = Command::new(shell);
+        command.args(["-c", text]);
+        return command;
+    };
+    // Without a trap, bash would become its last command. That would then lead the session, where `setpgid` fails.
+    // And no shell would be left to print "Killed" for the mail.
+    let text = format!("trap : ERR; {text}");
+    let mut command = Command::new(stand_in);
+    // With `+B`, braces stay as they are. The last word becomes `$0`.
+    command.args(bash::LIKE_DASH).args(["+B", "-c", &text, shell]);
+    command
 }
 
 /// A file with these bytes. Unlike a pipe, it needs no writer that waits for the reader.

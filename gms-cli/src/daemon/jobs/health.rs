@@ -217,14 +217,7 @@ async fn check(
     timeout: Duration,
     killed: mpsc::UnboundedSender<usize>,
 ) -> Result<(), Failed> {
-    // The start has made sure that bash is there, but it may have been removed since.
-    let shell = bash::shell_for(text, bash::SH).map_err(|why| Failed {
-        why: format!("the health check {why}"),
-        exit_code: None,
-        stdout: None,
-        stderr: None,
-    })?;
-    let mut command = Command::new(shell);
+    let mut command = Command::new(bash::in_place_of(bash::SH).unwrap_or(bash::SH));
     command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
     command.envs(crate::daemon::own_member::variables());
     command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);

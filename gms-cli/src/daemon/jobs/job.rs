@@ -27,7 +27,6 @@ use crate::daemon::guard::{Caller, Program, Stops, Watches};
 use crate::daemon::{executable, inherited, outside};
 use crate::exit::Failure;
 use crate::schedule::Schedule;
-use crate::shell::bash;
 
 /// The default of `--stop-timeout`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -175,10 +174,6 @@ impl Job {
         // Report a missing program now, and not during a takeover.
         executable::check(args.program[0].as_ref()).map_err(Failure::usage)?;
         executable::check_writers(args.program[0].as_ref()).map_err(Failure::usage)?;
-        let program = bash::correct(&args.program).map_err(Failure::usage)?;
-        bash::require("--health-cmd", args.health.health_cmd.as_deref()).map_err(Failure::usage)?;
-        let on_failure = args.when.schedule.as_ref().and(args.when.on_failure.as_deref());
-        bash::require("--on-failure", on_failure).map_err(Failure::usage)?;
         let caller = match (&args.at, args.forward_hup) {
             (Some(_), _) => {
                 Caller::of_client(Stops { waiting: &[SIGTERM, SIGINT], running: &[SIGTERM, SIGINT] })
@@ -186,7 +181,7 @@ impl Job {
             (None, true) => Caller::of_member(&[SIGQUIT, SIGUSR1, SIGUSR2, SIGHUP]),
             (None, false) => Caller::of_member(&[SIGQUIT, SIGUSR1, SIGUSR2]),
         };
-        let mut job = Self::new(&args.role, &program, args.stop_timeout, caller.map_err(no_thread)?)?;
+        let mut job = Self::new(&args.role, &args.program, args.stop_timeout, caller.map_err(no_thread)?)?;
         job.definition.send_replace(definition::of_program(&args.program));
         let (when, health) = (&args.when, &args.health);
         (job.address, job.priority, job.preempt_after) =

@@ -62,20 +62,20 @@ pub(super) async fn deliver(
         ("GMS_COUNT", notice.count.to_string()),
         ("GMS_RAN_ON", run.member),
     ];
-    let program = bash::shell_for(&script, bash::SH)?;
+    // A line's hook starts in `/`. It changes to the home itself, so that a hung file system can't block `gms`.
+    let script = if crontab_line.is_some() { format!("cd 2>/dev/null; {script}") } else { script };
+    let words = bash::correct(&[bash::SH.into(), "-c".into(), script.into()]);
     let mut command = if let Some(line) = crontab_line {
-        // This shell has the line's user and environment, and starts in `/`. It changes to the home
-        // directory itself, so that a hung file system can't block `gms`.
-        let mut shell = line.hook(program.as_ref());
-        shell.arg("-c").arg(format!("cd 2>/dev/null; {script}"));
-        shell
+        // This shell has the line's user and environment.
+        line.hook(words[0].as_ref())
     } else {
-        let mut shell = Command::new(program);
+        let mut shell = Command::new(&words[0]);
         // Restore the variables that the dynamic loader hid from `gms`.
-        shell.envs(crate::daemon::inherited::lost_variables()).args(["-c", &script]).process_group(0);
+        shell.envs(crate::daemon::inherited::lost_variables()).process_group(0);
         shell.envs(crate::daemon::own_member::variables());
         shell
     };
+    command.args(&words[1..]);
     command.envs(variables).env_remove("GMS_ROLE").stdin(Stdio::piped());
     let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), leftovers: Leftovers::Keep };
     hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))

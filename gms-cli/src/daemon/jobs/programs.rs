@@ -6,7 +6,6 @@
 //! job's report, which names no command.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::sync::Weak;
@@ -20,7 +19,6 @@ use gms_worker::{Input, JobId, JobInput};
 use super::Inputs;
 use super::job::Job;
 use crate::daemon::executable::{check, check_script};
-use crate::shell::bash;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
@@ -68,7 +66,7 @@ fn missing(job: &Job) -> [(Trouble, Option<&'static str>); 2] {
     let lacks_program = match (&task, &job.program.words[..]) {
         (Some(task), _) => lacks(&task.entry.command),
         // That is how `gms-job@.service` starts its command.
-        (None, [shell, flag, script, ..]) if flag == "-c" && stands_for_sh(shell, script) => {
+        (None, [shell, flag, script, ..]) if flag == "-c" && Path::new(shell).ends_with("sh") => {
             lacks(&script.to_string_lossy())
         }
         (None, words) => check(words[0].as_ref()).is_err(),
@@ -79,10 +77,4 @@ fn missing(job: &Job) -> [(Trouble, Option<&'static str>); 2] {
         task.is_some_and(|task| task.asks_for_mail() && check(&task.sendmail).is_err()).then_some("sendmail")
     };
     [(Trouble::NoProgram, lacks_program.then_some("")), (Trouble::NoAlarm, alarm)]
-}
-
-/// Whether `shell` is `sh`, or the bash that runs `script` in its place.
-fn stands_for_sh(shell: &OsStr, script: &OsStr) -> bool {
-    let shell = Path::new(shell);
-    shell.ends_with("sh") || (shell.ends_with("bash") && bash::feature(&script.to_string_lossy()).is_some())
 }

@@ -15,7 +15,6 @@ use crate::args::services::ServiceSettings;
 use crate::args::{HealthArgs, RunArgs};
 use crate::daemon::jobs::{Checker, Subject};
 use crate::exit::{Failure, no_thread};
-use crate::shell::bash;
 
 /// The pause after the member has refused a result.
 const RETRY: Duration = Duration::from_millis(100);
@@ -40,19 +39,6 @@ pub(super) fn add_services(builder: Builder, args: &RunArgs) -> Result<Builder, 
     } else {
         Ok(builder.reports_health())
     }
-}
-
-/// Refuses a check that needs a bash which this host lacks.
-pub(crate) fn check_shell(args: &RunArgs) -> Result<(), Failure> {
-    let text = args.service.check().map(|(text, _)| text);
-    bash::require("the member's health check", text.as_deref()).map_err(Failure::usage)?;
-    check_shells(&args.services()).map_err(Failure::usage)
-}
-
-fn check_shells(services: &[ServiceSettings]) -> Result<(), String> {
-    services.iter().try_for_each(|it| {
-        bash::require(&format!("the health check of {}", it.service.name()), it.health.health_cmd.as_deref())
-    })
 }
 
 /// The running checks.
@@ -96,7 +82,6 @@ impl Checks {
 impl Reloader {
     /// Blocks until the member has the `services`. After an error, it still has the old ones.
     pub(super) fn reload(&self, services: Vec<ServiceSettings>) -> Result<(), String> {
-        check_shells(&services)?;
         let (reply, result) = oneshot::channel();
         drop(self.0.send(Message::Reload(services, reply)));
         result.blocking_recv().unwrap_or_else(|_| Err(CommandError::Stopped.to_string()))

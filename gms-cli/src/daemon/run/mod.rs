@@ -49,7 +49,6 @@ use crate::trace::JsonTrace;
 pub(crate) use access::validate as check_access;
 pub(crate) use binding::check_addresses;
 pub(crate) use doctor::{doctor, short_join};
-pub(crate) use health::check_shell;
 pub(crate) use private_files::take_private_files;
 pub(crate) use settings::{check_bounds, check_hook_writers, hook_mistake, stored_seeds};
 pub(crate) use socket::check as check_socket;

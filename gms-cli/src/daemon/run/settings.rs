@@ -16,7 +16,6 @@ use crate::exit::{Failure, config_sentence, no_thread};
 /// Refuses what is out of bounds, before anything is opened.
 pub(super) fn validate(args: &RunArgs) -> Result<(), Failure> {
     check_bounds(args)?;
-    health::check_shell(args)?;
     access::validate(args)?;
     check_hook_writers(args)?;
     hook_mistake(args).map_or(Ok(()), |why| Err(Failure::usage(why)))

@@ -77,33 +77,16 @@ fn a_check_that_needs_bash_gets_it() {
 
 #[test]
 #[ignore = "needs user namespaces"]
-fn a_text_that_needs_a_missing_bash_is_refused() {
+fn without_bash_sh_runs_the_text() {
     let folder = Folder::new();
-    folder.write_with_mode("crontab", 0o644, "@daily true &>log\n");
-    folder.write("member.toml", "health_cmd = 'true &>log'");
-    folder.write("two.toml", "health_cmd = 'true &>log'\nmember_health_cmd = 'true'");
-    folder.write("notice.toml", "on_failure = 'true &>log'");
-    folder.write("command.conf", "COMMAND='true &>log'");
-    folder.write("check.conf", "COMMAND=true\nGMS_HEALTH_CMD='true &>log'");
+    folder.write("gms.toml", "health_cmd = 'test -e up &>/dev/null; echo \"[$BASH_VERSION]\" > ran'");
     let hide = "for file in /bin/bash /usr/bin/bash /usr/local/bin/bash; do \
                 test ! -f $file || mount --bind /dev/null $file; done";
     gms_lab::require(&["unshare", "-rm", "sh", "-ec", &format!("realpath /bin/sh | grep dash; {hide}")]);
-    for line in [
-        "run --bind 127.0.0.1:0 --http off --config member.toml",
-        "config check member.toml",
-        "config check two.toml",
-        "config check notice.toml",
-        "config check command.conf",
-        "config check check.conf",
-        "lead x --at unix:absent --health-cmd 'true &>log' -- true",
-        "lead x --at unix:absent --schedule @daily --on-failure 'true &>log' -- true",
-        "lead x --at unix:absent -- /bin/sh -c 'true &>log'",
-        "cron crontab --check",
-    ] {
-        let script = format!("{hide}; exec \"$0\" {line}");
-        let mut command = build("unshare", &["-rm", "sh", "-ec", &script, env!("CARGO_BIN_EXE_gms")]);
-        says(command.current_dir(folder.dir()), 2, "install bash, or do without &>");
-    }
+    let script = format!("{hide}; exec \"$0\" {RUN}");
+    let mut command = build("unshare", &["-rm", "sh", "-ec", &script, env!("CARGO_BIN_EXE_gms")]);
+    let _member = Member::spawn("a", command.current_dir(folder.dir()));
+    folder.wait_for("ran", "[]");
 }
 
 #[test]

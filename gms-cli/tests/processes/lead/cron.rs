@@ -180,24 +180,30 @@ fn another_users_job_starts_as_under_cron() {
 }
 
 #[test]
-fn a_line_and_its_hook_get_bash_if_they_need_it() {
+fn bash_runs_a_line_and_its_hook() {
     let host = Host::start();
-    let lines = r#"# gms: on-failure='echo $GMS_EXIT_CODE &> code'
+    let lines = r#"# gms: on-failure='code=$GMS_EXIT_CODE; if ((code)); then echo $code > code; fi'
 @every 1s sh -c 'exit 7' &>/dev/null
-@every 1s sleep $((RANDOM * 0)); echo 'a\tb' > with-bash
-@every 1s echo "$0" 'a\tb' '&>' > with-sh"#;
+@every 1s echo "$0" 'a\tb' '&>' > echoed
+@every 1s [ "$(echo up)" == up ] && echo equal > compared
+@every 1s sh ids session"#;
+    host.write("ids", "cut -d ' ' -f 1,6 /proc/$$/stat > $1");
     host.crontab("b", lines);
     let _cron = host.spawn("gms cron b --at $GMS_AT");
     host.wait_for("code", "7");
-    let echoed = host.expect(r#"/bin/sh -c 'echo "$0"' 'a\tb'"#, 0, "");
-    host.wait_for("with-bash", &echoed);
-    host.wait_for("with-sh", &format!("/bin/sh {} &>", echoed.trim()));
+    host.wait_for("compared", "equal");
+    host.wait_for("echoed", &host.expect(r#"/bin/sh -c 'echo "$0" "$1" "&>"' /bin/sh 'a\tb'"#, 0, ""));
+    // The line's last command must lead its session only if it does so in the system's `sh`.
+    let leads = |ids: &str| words(ids)[0] == words(ids)[1];
+    host.expect("setsid -w /bin/sh -c 'sh ids by-hand'", 0, "");
+    let ids = until("the line has run", || host.read("session"), |ids| ids.ends_with('\n'));
+    assert_eq!(leads(&ids), leads(&host.read("by-hand")));
 }
 
 #[test]
-fn the_command_of_a_unit_gets_bash_if_it_needs_it() {
+fn bash_runs_the_command_of_a_unit() {
     let host = Host::start();
-    host.expect("gms lead x --at $GMS_AT --exit -- /bin/sh -c '(exit 7) &>/dev/null'", 7, "");
+    host.expect("gms lead x --at $GMS_AT --exit -- /bin/sh -c 'rc=7; if ((rc)); then exit 7; fi'", 7, "");
     host.expect("gms lock y -c '(exit 7) &>/dev/null'", 7, "");
     let _follower = host.spawn("gms members --watch -- /bin/sh -c 'cat &> list'");
     host.wait_for("list", "127.0.0.1");
