@@ -41,6 +41,7 @@ use crate::tools::{demo, diagram, simulate};
 pub fn main() -> ExitCode {
     // Helper processes stop a job's program if gms dies. Hooks have none, so a panic must kill them.
     exit::at_any_panic(guard::kill_all_hooks);
+    guard::become_check();
     if let Some(failure) = guard::become_hook() {
         return output::failure(&failure);
     }

@@ -1,7 +1,7 @@
 //! Finds health checks whose result does not depend on the service, by reading their text.
 //!
-//! There are two kinds. The shell may send the real work to the background, and exit with 0. Or the check
-//! searches the command lines of all processes, and finds its pattern in that of its own `grep`.
+//! There are two kinds. The shell may send the whole check to the background, and lose its exit code if it ends
+//! quickly. Or the check searches the command lines of all processes, and finds its pattern in that of its own `grep`.
 //!
 //! A sound check must never be refused. So a search with any option that is unknown here counts as sound.
 
@@ -17,21 +17,14 @@ const PS_WITH_ARGUMENTS: &str =
 /// Bounds the time that a huge command takes.
 const SEARCHES_MAX: usize = 16;
 
-/// Matches an `&` within a word, as in `curl URL?a=1&b=2`. The shell takes the rest for a new command.
-const UNQUOTED_QUERY: &str = r"[^\s&<>|]&[\w.%\[\]-]+=|[^$]\?[^\s&<>|;]*&\w";
 /// The words with which a shell may end before its last command.
 const EARLY_ENDS: &str = "exit return exec eval kill set trap source .";
 
 /// Refuses a check that can't follow its service. The error names the cure, and not the text, which may hold secrets.
 pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
     let syntax = shell::syntax(check);
-    // A check that asks for `$!` means to start a process in the background.
-    let may_have_query = syntax.contains('&') && !check.contains("$!");
-    if may_have_query && Regex::new(UNQUOTED_QUERY).expect("the pattern is valid").is_match(&syntax) {
-        return Err("the & in the health check's URL sends it to the background: put the URL in quotes");
-    }
     if ends_in_background(&syntax) {
-        return Err("the health check ends with &, so its exit code is lost: remove the &");
+        return Err("the health check ends with &, so its exit code can get lost: remove the &");
     }
     let is_wrong = |start| decides(check, &syntax, start) && finds_its_grep(&check[start..]) == Some(true);
     if starts(&syntax).into_iter().any(is_wrong) {
@@ -153,10 +146,6 @@ mod tests {
             ("curl -f URL >/dev/null 2>&1 &", "remove the &"),
             ("cd /srv; curl -f URL || exit 1 & # fast", "remove the &"),
             ("(curl -f URL &)", "remove the &"),
-            ("curl -f URL?a=1&b=2 >/dev/null 2>&1 || exit 1", "in quotes"),
-            ("curl -f URL?a=1&b=2 -o FILE", "in quotes"),
-            ("curl -f $URL&b[c]=2 | grep x", "in quotes"),
-            ("test $(curl URL?a&b) = up", "in quotes"),
             ("ps aux | grep shop", "[s]hop"),
             ("ps -ef | grep -c shop &>/dev/null || exit 1", "[s]hop"),
             ("if ps -eo pid,args | grep -qi shop; then true; else false; fi", "[s]hop"),
@@ -170,11 +159,8 @@ mod tests {
     fn a_sound_check_is_accepted() {
         for check in [
             "curl -f URL & wait $!",
-            "curl -f 'URL?a=1&b=2' &&c=3",
-            "curl -f URL&pid=$!; wait $pid",
             "curl -f URL & # start\nwait $!",
             "curl -f URL?a=b\\&",
-            "curl -f URL?a=b&&c=3 d; echo $?>&2",
             "curl -f URL || exit 1; logger up &",
             "set -e\ncurl -f URL\nlogger up &",
             "curl -f URL && (logger up &)",

@@ -1,24 +1,22 @@
 //! The one way to run a hook: a health check, `--on-failure`, `sendmail`, `--on-event` or a follower's program.
 //!
 //! A hook that takes too long, or that nobody waits for any more, is killed with all that it has started.
+//! If it ends by itself, its processes in the background may go on, as `sendmail` delivers there.
 
 use std::convert::Infallible;
 use std::fs::File;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, test_kill_process_group, waitpgid};
+use rustix::process::{WaitOptions, test_kill_process_group, waitpgid};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdin, Command};
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 
 use super::guard::{self, Awaited};
 
 /// How much is kept of each stream that a hook prints to.
 const OUTPUT_BYTES_MAX: u64 = 500;
-/// How often to poll for the end of a process group that was killed.
-const REAP_AGAIN: Duration = Duration::from_millis(20);
 /// How often to poll for the end of a process group that may go on.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
@@ -26,16 +24,6 @@ pub(crate) struct Hook<'a> {
     pub(crate) timeout: Duration,
     /// What a piped stdin gets. Without it, the pipe stays open until the hook has ended.
     pub(crate) input: Option<&'a str>,
-    pub(crate) leftovers: Leftovers,
-}
-
-/// What becomes of a hook's process group when the hook has exited.
-#[derive(Clone)]
-pub(crate) enum Leftovers {
-    /// It may go on, as `sendmail` delivers in the background.
-    Keep,
-    /// It is killed. The channel gets the number of processes that died of that.
-    Kill(UnboundedSender<usize>),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -106,7 +94,7 @@ impl Hook<'_> {
     /// Returns `None` after the timeout.
     async fn exit_code(&self, command: &mut Command, printed: &mut Printed) -> std::io::Result<Option<i32>> {
         guard::keep_reaping();
-        let mut running = Running { process: None, stdin: None, leftovers: self.leftovers.clone() };
+        let mut running = Running { process: None, stdin: None };
         let (child, _) = running.process.insert(Awaited::spawn(command)?);
         let stdout = child.stdout.take();
         let stderr = child.stderr.take();
@@ -148,57 +136,31 @@ struct Running {
     process: Option<(Child, Awaited)>,
     /// Kept open until after the kill. Closing it may end the hook before its descendants are found.
     stdin: Option<ChildStdin>,
-    leftovers: Leftovers,
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         let Some((mut child, awaited)) = self.process.take() else { return };
         let group = awaited.0;
-        let has_exited = child.id().is_none();
-        let leftovers = self.leftovers.clone();
-        if !has_exited {
+        if child.id().is_some() {
             guard::kill_hook(group);
-        }
-        if matches!(leftovers, Leftovers::Kill(_)) {
-            awaited.include_group();
-            let _ = kill_process_group(group, Signal::KILL);
         }
         // At the end of the process there is no runtime.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         // A process that hangs must hold up nothing.
         runtime.spawn(async move {
             let _ = child.wait().await;
-            if let Leftovers::Kill(counts) = leftovers {
-                let killed = reap_group(group).await;
-                if has_exited {
-                    let _ = counts.send(killed);
+            // While the hook is listed, the end of a job's run spares the processes in its group.
+            loop {
+                // Without `/proc`, nothing else reaps them meanwhile.
+                while let Ok(Some(_)) = waitpgid(group, WaitOptions::NOHANG) {}
+                if test_kill_process_group(group) == Err(Errno::SRCH) {
+                    break;
                 }
-            } else {
-                // While the hook is listed, the end of a job's run spares the processes in its group.
-                while test_kill_process_group(group) != Err(Errno::SRCH) {
-                    sleep(LOOK_AGAIN).await;
-                }
+                sleep(LOOK_AGAIN).await;
             }
             drop(awaited);
         });
-    }
-}
-
-/// Reaps the adopted processes of a group, and returns how many of them SIGKILL has ended.
-///
-/// That leaves out a helper which the hook itself has told to end, even if it was still there at the kill.
-async fn reap_group(group: Pid) -> usize {
-    let mut killed = 0;
-    loop {
-        match waitpgid(group, WaitOptions::NOHANG) {
-            Ok(Some((_, status))) if status.terminating_signal() == Some(Signal::KILL.as_raw()) => {
-                killed += 1
-            }
-            Ok(Some(_)) => {}
-            Ok(None) => sleep(REAP_AGAIN).await,
-            Err(_) => return killed,
-        }
     }
 }
 

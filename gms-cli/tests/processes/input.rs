@@ -1,6 +1,7 @@
 //! Files as editors save them, lists as people type them, and text that a terminal must not obey.
 
 mod checks;
+mod correct_checks;
 mod doubts;
 mod escapes;
 mod files;

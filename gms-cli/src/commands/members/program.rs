@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-use crate::daemon::hook::{self, Hook, Leftovers};
+use crate::daemon::hook::{self, Hook};
 use crate::daemon::{executable, guard};
 use crate::exit::{Code, Failure};
 use crate::{output, render};
@@ -75,7 +75,7 @@ async fn run_each(
         loop {
             let Delivery { members, lost } = lists.borrow_and_update().clone();
             let input = render::json(&members) + "\n";
-            let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input), leftovers: Leftovers::Keep };
+            let hook = Hook { timeout: RUN_TAKES_MAX, input: Some(&input) };
             let mut command = Command::new(program);
             command.args(args).env("GMS_LOST_HOSTS", lost.join(" ")).stdin(Stdio::piped());
             hook::set_apart_unless_in_foreground(&mut command);

@@ -13,15 +13,13 @@ use tokio::process::{Child, Command};
 
 use crate::service_variables::withhold;
 
-static LIST: RwLock<List> = RwLock::new(List { children: Vec::new(), groups: Vec::new(), is_complete: true });
+static LIST: RwLock<List> = RwLock::new(List { children: Vec::new(), is_complete: true });
 
 /// The listed children once more. Unlike the list, this can be read while another thread starts a child.
 static STARTED: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
 
 pub(super) struct List {
     pub(super) children: Vec<Pid>,
-    /// Process groups that have been killed, and whose killer reaps them.
-    pub(super) groups: Vec<Pid>,
     /// False in a process that starts guardians.
     pub(super) is_complete: bool,
 }
@@ -73,18 +71,12 @@ impl Awaited {
         drop(list);
         child.wait_with_output()
     }
-
-    /// Also lists the process group that the child leads.
-    pub(crate) fn include_group(&self) {
-        list_mut().groups.push(self.0);
-    }
 }
 
 impl Drop for Awaited {
     fn drop(&mut self) {
         let mut list = list_mut();
         list.children.retain(|pid| *pid != self.0);
-        list.groups.retain(|group| *group != self.0);
         started().retain(|pid| *pid != self.0);
     }
 }

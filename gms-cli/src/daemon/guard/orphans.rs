@@ -74,9 +74,11 @@ fn reap() {
     drop(list);
     let Ok(mut children) = Children::look() else { return };
     for child in children.take(getpid()) {
-        let Some(zombie) = Stat::of(child).filter(|its| its.is_zombie && !its.is_self_exe) else { continue };
+        if !Stat::of(child).is_some_and(|its| its.is_zombie && !its.is_self_exe) {
+            continue;
+        }
         let list = awaited::list();
-        if !list.children.contains(&child) && !list.groups.iter().any(|group| zombie.is_in(*group)) {
+        if !list.children.contains(&child) {
             let _ = waitpid(Some(child), WaitOptions::NOHANG);
         }
     }

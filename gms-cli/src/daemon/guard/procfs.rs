@@ -5,8 +5,9 @@ use std::path::Path;
 use std::{fs, io};
 
 use procfs_core::FromRead as _;
+use procfs_core::process::StatFlags;
 use rustix::io::Errno;
-use rustix::process::{Pid, getpid, test_kill_process};
+use rustix::process::{Pid, Signal, getpid, test_kill_process};
 
 /// Some fields of `proc_pid_stat(5)`.
 pub(super) struct Stat {
@@ -21,6 +22,8 @@ pub(super) struct Stat {
     pub(super) session: i32,
     pub(super) has_terminal: bool,
     pub(super) is_in_foreground: bool,
+    /// False if its signals show that no script has started it with `&`.
+    pub(super) may_be_asynchronous: bool,
     threads: i64,
     /// Hundredths of a second from the boot to its start.
     pub(super) started: u64,
@@ -40,6 +43,7 @@ impl Stat {
             is_suspended: stat.state == 'T',
             has_terminal: stat.tty_nr != 0,
             is_in_foreground: stat.tpgid == stat.pgrp,
+            may_be_asynchronous: may_be_asynchronous(&stat),
             parent: stat.ppid,
             group: stat.pgrp,
             session: stat.session,
@@ -50,6 +54,19 @@ impl Stat {
 
     pub(super) fn is_in(&self, group: Pid) -> bool {
         self.group == group.as_raw_pid()
+    }
+}
+
+/// A script's `&` has its command ignore SIGINT and SIGQUIT: see "Signals and Error Handling" in POSIX's `sh`.
+fn may_be_asynchronous(stat: &procfs_core::process::Stat) -> bool {
+    let [interrupt, quit] = [Signal::INT, Signal::QUIT].map(|signal| 1_u64 << (signal.as_raw() - 1));
+    let is_subshell = stat.flags & StatFlags::PF_FORKNOEXEC.bits() != 0;
+    if is_subshell {
+        // bash always ignores the other one.
+        stat.sigignore & interrupt != 0
+    } else {
+        // A program may have set its own handlers since, as `timeout` does.
+        (stat.sigignore | stat.sigcatch) & (interrupt | quit) != 0
     }
 }
 

@@ -4,7 +4,7 @@
 //! two helper processes (the *guardians*) are subreapers, so every such process stays below them in `/proc`.
 //! The hard case is the member, whose other children must be spared: [`Roots`] tells them apart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
@@ -89,6 +89,34 @@ impl Roots {
 pub(super) fn descendants(pid: Pid) -> io::Result<Vec<Pid>> {
     let mut children = Children::look()?;
     Ok(with_descendants(children.take(pid), children))
+}
+
+/// The *work* of the `command` that this process has started: each descendant that keeps the command's session.
+///
+/// One that leaves it, as the agents of gpg and ssh do, is a *daemon*. This process must adopt orphans.
+pub(super) fn work(command: Pid) -> io::Result<impl Iterator<Item = Pid>> {
+    let mut children = Children::look()?;
+    let own = children.take(getpid());
+    let mut queue = VecDeque::from(own.clone());
+    Ok(std::iter::from_fn(move || {
+        loop {
+            let pid = queue.pop_front()?;
+            // Our own zombie counts until we have reaped it, because it may have left us new orphans since we looked.
+            let is_over = |its: &Stat| its.is_zombie && !own.contains(&pid);
+            // In doubt it is work, because `/proc` may hide the processes of other users.
+            let is_work = Stat::of(pid).is_none_or(|its| keeps_session(&its, command) && !is_over(&its));
+            queue.extend(children.take(pid));
+            if is_work {
+                return Some(pid);
+            }
+        }
+    }))
+}
+
+/// Whether the process is in the session of the `command`, which has ours unless it has made its own.
+pub(super) fn keeps_session(process: &Stat, command: Pid) -> bool {
+    process.session == command.as_raw_pid()
+        || Stat::of(getpid()).is_none_or(|ours| ours.session == process.session)
 }
 
 fn with_descendants(mut found: Vec<Pid>, mut children: Children) -> Vec<Pid> {

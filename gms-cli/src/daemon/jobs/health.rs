@@ -13,53 +13,20 @@ use std::time::Duration;
 use gms_core::{Timestamp, clock};
 use gms_worker::{Input, JobId, JobInput};
 use tokio::process::Command;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Inputs;
 use super::job::Job;
 use super::thread::on_own_thread;
 use crate::args::HealthArgs;
-use crate::daemon::hook::{Failed, Hook, Leftovers};
-use crate::daemon::{executable, inherited};
-use crate::shell::bash;
+use crate::daemon::hook::{Failed, Hook};
+use crate::daemon::{executable, guard, inherited};
 
 /// The least time until a failing check is logged again, if it ends in another way.
 const NEW_ENDING_AFTER: Duration = Duration::from_secs(5);
 /// The same if only its output differs. Many checks print a time, and so never say the same twice.
 const NEW_OUTPUT_AFTER: Duration = Duration::from_mins(1);
-
-/// The shell script that runs a check.
-///
-/// It and the check's text come in variables. On a command line, `pgrep -f` would find its own pattern.
-const SCRIPT: &str = r#"
-exec 3<&0 < /dev/null
-# The watcher's arguments are the processes to kill. Another PID namespace's /proc would name wrong ones.
-test /proc/self -ef /proc/$$ && set -- $$
-# The watcher is an orphan, because a check may wait for all its children.
-(
-    # It must outlast a check's `kill 0`.
-    trap '' HUP INT QUIT TERM
-    {
-        # This returns when gms has died.
-        read -r line <&3
-        # Some descendants leave the process group, as `timeout` does.
-        while test $# -gt 0; do
-            for list in /proc/$1/task/*/children; do
-                children=
-                read -r children < "$list"
-                set -- "$@" $children
-            done
-            kill -KILL $1
-            shift
-        done
-        kill -KILL 0
-    } &
-) > /dev/null 2>&1
-exec 3<&-
-set --
-eval "unset GMS_CHECK_SCRIPT GMS_CHECK_TEXT; $GMS_CHECK_TEXT"
-"#;
 
 /// Owns the thread that runs the checks. It has none without `--health-cmd`, or once it is stopped.
 pub(in crate::daemon) struct Checker(Option<CheckThread>);
@@ -132,10 +99,8 @@ impl Checker {
         let ended = on_own_thread("gms-health", async move {
             // A client's thread is real-time already, and such a thread passes no nice value on.
             let _ = inherited::set_nice(inherited::nice());
-            let (killed, counts) = mpsc::unbounded_channel();
             tokio::select! {
-                never = keep_checking(&subject, &command, &args, killed, tell) => match never {},
-                never = warn_of_killed_work(&subject, counts) => match never {},
+                never = keep_checking(&subject, &command, &args, tell) => match never {},
                 _ = stopped => {}
             }
         })?;
@@ -155,7 +120,6 @@ async fn keep_checking(
     subject: &Subject,
     command: &str,
     args: &HealthArgs,
-    killed: mpsc::UnboundedSender<usize>,
     tell: impl Fn(Result<(), String>),
 ) -> Infallible {
     let mut verdict = Verdict::default();
@@ -165,7 +129,7 @@ async fn keep_checking(
     let mut patience = args.health_fall;
     loop {
         let next = sleep(args.health_interval);
-        let result = check(&subject.name, command, args.health_timeout, killed.clone()).await;
+        let result = check(&subject.name, command, args.health_timeout).await;
         let needed_in_a_row = if result.is_ok() { args.health_rise } else { args.health_fall };
         let is_new_verdict = verdict.count(result.is_ok(), needed_in_a_row);
         let was_starting = patience > 0;
@@ -193,38 +157,13 @@ async fn keep_checking(
     }
 }
 
-/// Warns at the first check that has left work behind. `counts` says how many processes were killed after each.
-async fn warn_of_killed_work(subject: &Subject, mut counts: mpsc::UnboundedReceiver<usize>) -> Infallible {
-    while let Some(count) = counts.recv().await {
-        // One of them is the watcher.
-        if count > 1 {
-            tracing::warn!(
-                role = subject.role(),
-                "the health check left a process in the background, so gms killed it and its result is lost: \
-                 run it in the foreground, and begin a script that has &>FILE with #!/bin/bash"
-            );
-            break;
-        }
-    }
-    // Later counts must not pile up.
-    drop(counts);
-    std::future::pending().await
-}
-
-async fn check(
-    name: &str,
-    text: &str,
-    timeout: Duration,
-    killed: mpsc::UnboundedSender<usize>,
-) -> Result<(), Failed> {
-    let mut command = Command::new(bash::in_place_of(bash::SH).unwrap_or(bash::SH));
-    command.args(["-c", r#"eval "$GMS_CHECK_SCRIPT""#]).envs(inherited::lost_variables());
-    command.envs(crate::daemon::own_member::variables());
-    command.env("GMS_CHECK_SCRIPT", SCRIPT).env("GMS_CHECK_TEXT", text);
+async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
+    let mut command = Command::from(guard::check_command(text));
+    command.envs(inherited::lost_variables()).envs(crate::daemon::own_member::variables());
     // These variables keep the check from being killed as a leftover of the job's program.
-    command.env("GMS_CHECK", name).env_remove("GMS_ROLE").process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let hook = Hook { timeout, input: None, leftovers: Leftovers::Kill(killed) };
+    command.env("GMS_CHECK", name).env_remove("GMS_ROLE");
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let hook = Hook { timeout, input: None };
     hook.run(&mut command).await.map_err(|failed| {
         let why = if failed.exit_code.is_some()
             && let Some(mistake) = script_mistake(text)

@@ -16,7 +16,7 @@ use super::Inputs;
 use super::task::Task;
 use crate::crontab::JOBS_MAX;
 use crate::daemon::guard::in_memory;
-use crate::daemon::hook::{Hook, Leftovers};
+use crate::daemon::hook::Hook;
 use crate::schedule::timestamp;
 
 const SENDERS_MAX: usize = 4;
@@ -129,7 +129,7 @@ impl Mail {
         sendmail.args(["-i", "-t"]).args(self.from.iter().flat_map(|from| ["-f", from]));
         sendmail.env("GMS_EVENT", "mail");
         sendmail.stdin(in_memory(&self.text)?).stdout(Stdio::null());
-        let hook = Hook { timeout: SEND_TIMEOUT, input: None, leftovers: Leftovers::Keep };
+        let hook = Hook { timeout: SEND_TIMEOUT, input: None };
         hook.run(&mut sendmail)
             .await
             .map_err(|failed| io::Error::other(failed.logged("sendmail", &self.task.entry.name)))

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use super::job::Job;
 use super::member::Member;
-use crate::daemon::hook::{Hook, Leftovers};
+use crate::daemon::hook::Hook;
 use crate::schedule::timestamp;
 use crate::shell::bash;
 
@@ -77,6 +77,6 @@ pub(super) async fn deliver(
     };
     command.args(&words[1..]);
     command.envs(variables).env_remove("GMS_ROLE").stdin(Stdio::piped());
-    let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output), leftovers: Leftovers::Keep };
+    let hook = Hook { timeout: COMMAND_TIMEOUT, input: Some(&output) };
     hook.run(&mut command).await.map_err(|failed| failed.logged("on-failure", &job.spec.name))
 }

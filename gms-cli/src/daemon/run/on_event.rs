@@ -10,7 +10,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::daemon::hook::{self, Failed, Hook, Leftovers};
+use crate::daemon::hook::{self, Failed, Hook};
 
 /// How long one run may take before it is killed, so that a hung one does not silence all that follow.
 const RUN_TAKES_MAX: Duration = Duration::from_secs(30);
@@ -82,5 +82,5 @@ async fn run(program: &Path, event: &str) -> Result<(), Failed> {
     if event.len() <= VARIABLE_BYTES_MAX {
         command.env("GMS_EVENT", event);
     }
-    Hook { timeout: RUN_TAKES_MAX, input: Some(event), leftovers: Leftovers::Keep }.run(&mut command).await
+    Hook { timeout: RUN_TAKES_MAX, input: Some(event) }.run(&mut command).await
 }

@@ -198,18 +198,32 @@ fn the_log_follows_the_reason() {
 }
 
 #[test]
-fn killed_work_gets_one_warning() {
-    // Until `leak` exists, the check ends its own helper, and does not wait for that.
-    // It first waits until the helper runs, because bash holds a signal back during the fork.
-    let check = "rm -f runs; { : > runs; exec sleep 1000; } & until test -e runs; do sleep 0.01; done; \
-                 test -e leak || kill $!; echo >> checks";
-    with_each_check(check, "--health-interval 20ms", |host| {
-        let warnings = || host.read("log").matches("left a process in the background").count();
-        wait_for_checks(host, 10);
-        assert_eq!(warnings(), 0);
-        host.write("leak", "");
-        wait_until("gms warns", || warnings() > 0);
-        wait_for_checks(host, host.read("checks").lines().count() + 10);
-        assert_eq!(warnings(), 1);
+fn work_in_the_background_decides_a_check() {
+    // `timeout` leaves the process group. The subshell ends at once, so no shell can reap the work.
+    let work = "timeout 9 sh -c 'while kill -0 $0; do sleep 0.01; done; test -e up' $$";
+    with_each_check(&format!("({work} 2>/dev/null &); true"), "--health-interval 20ms", |host| {
+        host.wait_for("log", "a process that the check left in the background has failed");
+        assert!(!host.read("log").contains("passes"));
+        host.write("up", "");
+        host.wait_for("log", "passes");
+    });
+}
+
+#[test]
+fn work_that_hangs_fails_a_check() {
+    let check = r#"(GMS_TOKEN=0 timeout 99 sh -c "$WORK" &); true"#;
+    with_each_check(check, "--health-interval 1h --health-timeout 2s", |host| {
+        host.wait_for("log", "did not finish within 2s");
+        host.wait_for("log", "waiting for a process that the check left in the background");
+        expect_end(host.program(0).0);
+    });
+}
+
+#[test]
+fn a_failed_check_leaves_no_work() {
+    let check = r#"GMS_TOKEN=0 timeout 99 sh -c "trap '' TERM; $WORK" & until test -s starts; do sleep 0.01; done; exit 3"#;
+    with_each_check(check, "--health-interval 1h --health-timeout 1h", |host| {
+        host.wait_for("log", "exited with code 3");
+        expect_end(host.program(0).0);
     });
 }
