@@ -141,9 +141,9 @@ pub(crate) struct JobOptions {
     /// Exit codes that count as 0, such as 1,24
     #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
     pub(crate) success_codes: Option<ExitCodes>,
-    /// Wait for the processes that the program leaves in the background [default: true]
+    /// Wait for all processes that the program leaves in the background [default: all but daemons]
     ///
-    /// With false, gms kills them after --stop-timeout, and the run has failed.
+    /// With false, gms kills them after --stop-timeout, and the run has failed unless they were daemons.
     #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) wait_for_background: Option<bool>,
     /// A free job goes to the host with the highest priority [default: 0]

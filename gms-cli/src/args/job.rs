@@ -51,9 +51,10 @@ pub(crate) struct ScheduleArgs {
     /// Exit codes that count as 0, such as 1,24
     #[arg(long, env = "GMS_SUCCESS_CODES", value_name = "CODES", value_parser = ExitCodes::parse, hide_short_help = true)]
     pub(crate) success_codes: Option<ExitCodes>,
-    /// Wait for the processes that the program leaves in the background [default: true with --schedule]
+    /// Wait for all processes that the program leaves in the background [default with --schedule: all but daemons]
     ///
-    /// Otherwise gms kills them, and the program has failed. Those of a scheduled run get --stop-timeout first.
+    /// Otherwise gms kills them, and the program has failed. Those of a scheduled run get --stop-timeout first, and
+    /// its daemons don't fail it.
     #[arg(long, env = "GMS_WAIT_FOR_BACKGROUND", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
     pub(crate) wait_for_background: Option<bool>,
 }

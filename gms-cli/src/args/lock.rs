@@ -23,6 +23,7 @@ Exits with the program's code, or with:
   2         Bad usage
   69        No member could give the lock, so the program did not run
   75        The lock was lost, so the program was stopped
+  124       The program succeeded, but its work in the background was killed
   126, 127  The program can't be run, or was not found";
 
 /// Run a program once, while no other host runs it
@@ -50,7 +51,7 @@ pub(crate) struct LockArgs {
     pub(crate) verbose: bool,
     /// How long the program may take to end after SIGTERM
     ///
-    /// Processes that it leaves behind get the same time to finish.
+    /// Work that it leaves in the background gets the same time to finish.
     #[arg(long, env = "GMS_STOP_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = values::duration, hide_short_help = true)]
     pub(crate) stop_timeout: Duration,
     /// Run this command with $SHELL -c, in place of PROGRAM

@@ -61,6 +61,7 @@ mod exit_notice;
 mod gate;
 mod guardian;
 mod launch;
+mod linger;
 mod link;
 mod orphans;
 pub(crate) mod procfs;

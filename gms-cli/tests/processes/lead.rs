@@ -41,6 +41,11 @@ use scene::{Scene, WORK, expect_end};
 /// Appends its fencing token and its member's index to the file `out` every 5 ms, until SIGTERM.
 const PROGRAM: &str = r#"trap 'exit 0' TERM; while :; do echo "$GMS_TOKEN $WHO" >> out; sleep 0.005; done"#;
 
+/// Starts a daemon that only SIGKILL ends, and waits until that has noted its start.
+const DAEMON: &str = r#"rm -f left; mkfifo left
+setsid sh -c 'trap "" TERM; echo $$ 0 >> starts; echo > left; exec sleep 1000' &
+read line < left"#;
+
 /// The signals that `gms` passes on to its program.
 const PASSED_ON: [(Signal, &str); 4] =
     [(Signal::HUP, "HUP"), (Signal::QUIT, "QUIT"), (Signal::USR1, "USR1"), (Signal::USR2, "USR2")];

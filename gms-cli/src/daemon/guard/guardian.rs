@@ -17,13 +17,14 @@ use rustix::process::{
     Pid, Signal, WaitOptions, getpid, getppid, kill_process, kill_process_group, test_kill_process,
     test_kill_process_group, wait,
 };
-use signal_hook::consts::{SIGINT, SIGKILL, SIGTERM};
+use signal_hook::consts::SIGKILL;
 use tokio::signal::unix::{self, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
 use super::backstop::Backstop;
 use super::exit_notice::ExitNotice;
 use super::gate::Waiting;
+use super::linger::{self, Linger};
 use super::link::{self, Notice, Permission, ToMember};
 use super::procfs::{self, Stat};
 use super::split::{self, Duty, Part};
@@ -41,8 +42,6 @@ use crate::title;
 const LEFT_ALONE: Duration = Duration::from_secs(10);
 /// The variable that tells guardians to ask for real-time priority.
 pub(super) const REALTIME: &str = "GMS_GUARD_REALTIME";
-/// The variable that tells them how many milliseconds descendants may outlive the program.
-pub(super) const LINGER: &str = "GMS_GUARD_LINGER";
 /// The variable that tells them that the member supervises other programs too.
 pub(super) const SHARED: &str = "GMS_GUARD_SHARED";
 /// Exit code of a program that can't be run, as shells have it.
@@ -93,7 +92,7 @@ fn become_program(args: &GuardArgs, gate: OwnedFd, guardian: Pid) -> Failure {
     let words = bash::correct(&args.program);
     let [program, rest @ ..] = words.as_slice() else { return Failure::usage("no program is named") };
     let mut command = Command::new(program);
-    command.env_remove(REALTIME).env_remove(LINGER);
+    command.env_remove(REALTIME).env_remove(linger::LIMIT).env_remove(linger::ONLY_WORK);
     let Some(mut command) = gate::wait(gate, command) else { std::process::exit(NOT_RUN) };
     let error = command.args(rest).exec();
     let why = executable::check(program.as_ref()).err();
@@ -156,10 +155,7 @@ impl Guardian {
     /// Waits until the run has ended or its time is over, and sends SIGTERM on the way.
     async fn let_run(&mut self, member: &ToMember, mut permission: Permission) {
         let (mut has_sent_term, mut is_member_gone) = (false, false);
-        let linger =
-            std::env::var(LINGER).ok().and_then(|ms| ms.parse().ok()).map_or_default(Duration::from_millis);
-        // Until when descendants may run on after the program's own exit.
-        let mut lingers_until = Timestamp::FAR_FUTURE;
+        let mut linger = Linger::from_environment();
         loop {
             // Read the clock first. After a freeze, we then see all renewals that were sent before this time.
             let now = clock::now();
@@ -178,35 +174,30 @@ impl Guardian {
             // Only the guardian next to the program sends SIGTERM.
             let term_is_pending = self.inner.is_none() && !has_sent_term;
             // After SIGTERM the whole tree gets its time: a script may end long before its worker.
-            if term_is_pending && let Some(code) = self.code {
-                // A service manager may have signalled all processes at once. Then the member's stop is on its way.
-                // A script may trap the signal and exit with any code, so only another signal rules that out.
-                let stop_may_follow = code <= 128 || matches!(code - 128, SIGINT | SIGTERM);
-                let linger = if stop_may_follow { linger.max(caller::SIGNAL_LAG) } else { linger };
-                lingers_until = lingers_until.min(now + linger);
-                if now >= lingers_until {
-                    return member.notify(Notice::Leftovers);
-                }
+            if term_is_pending
+                && let Some((program, code)) = self.program.zip(self.code)
+                && linger.is_over(now, program, code)
+            {
+                return member.notify(Notice::Leftovers);
             }
+            permission = linger.shorten(permission);
             let is_term_due = term_is_pending && now >= permission.term_at;
             let is_kill_due = now >= permission.kill_at;
-            if self.code.is_some() && (is_kill_due || is_term_due) {
-                // The program's exit code says nothing about work that is cut short after its end.
-                member.notify(Notice::Leftovers);
+            if is_term_due || is_kill_due {
+                self.announce_signal(member, &linger);
             }
             if is_kill_due {
-                return member.notify(Notice::Stop);
+                return;
             }
             if is_term_due {
                 has_sent_term = true;
-                member.notify(Notice::Stop);
                 self.terminate();
             }
             let mut next = permission.kill_at;
             if self.inner.is_none() {
                 next = next.min(self.backstop.look_for_strays(now, member));
                 if !has_sent_term {
-                    next = next.min(permission.term_at).min(lingers_until);
+                    next = next.min(permission.term_at).min(linger.next_look(now));
                 }
             }
             tokio::select! {
@@ -215,6 +206,18 @@ impl Guardian {
                 () = sleep(next.since(clock::now())) => {}
             }
         }
+    }
+
+    /// Tells the member what the next signal will stop.
+    fn announce_signal(&self, member: &ToMember, linger: &Linger) {
+        if linger.has_only_daemons() {
+            return member.notify(Notice::Daemons);
+        }
+        if self.code.is_some() {
+            // The program's exit code says nothing about work that is cut short after its end.
+            member.notify(Notice::Leftovers);
+        }
+        member.notify(Notice::Stop);
     }
 
     /// Moves the kernel's deadline. The first permission that names a program sets it up.

@@ -28,7 +28,7 @@ impl Launch {
     pub(super) fn enter(self) -> io::Result<Command> {
         let variable = |name| self.variables.get(name).map_or_default(String::as_str);
         // As under cron, `kill -- -$$` then reaches the job, and no job can type on the terminal of `gms`.
-        // But in a session's leader, setsid(1) sends its work to the background, where it would be killed.
+        // But in a session's leader, setsid(1) sends its work to the background, where it may count as a daemon.
         if !self.command.contains("setsid") || self.identity.is_some() && File::open("/dev/tty").is_ok() {
             rustix::process::setsid()?;
         }

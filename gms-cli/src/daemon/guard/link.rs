@@ -82,10 +82,12 @@ pub(super) enum Notice {
     Stop,
     /// The program has ended, and the guardian stops or kills what it left behind.
     Leftovers,
+    /// The program and its work have ended, and the guardian stops the daemons that remain.
+    Daemons,
 }
 
 impl Notice {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Ready,
         Self::NoTimer,
         Self::NoTripwire,
@@ -93,6 +95,7 @@ impl Notice {
         Self::OutOfReach,
         Self::Stop,
         Self::Leftovers,
+        Self::Daemons,
     ];
 }
 

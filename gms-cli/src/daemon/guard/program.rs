@@ -28,6 +28,10 @@ pub(crate) struct Program {
     pub(crate) stop_timeout: Duration,
     /// How long its descendants may run on after it has ended by itself.
     pub(crate) linger: Duration,
+    /// Whether that includes daemons, which have left its session. Otherwise they are stopped when the others have ended.
+    pub(crate) counts_daemons: bool,
+    /// The exit code that replaces a 0 if descendants had to be killed.
+    pub(crate) killed_work_code: i32,
     /// Whether the threads and helper processes that stop it ask for real-time priority.
     pub(crate) realtime: bool,
     /// Whether its output passes through pipes of `gms`, which fill [`Terms::output`].

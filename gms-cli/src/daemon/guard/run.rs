@@ -90,18 +90,13 @@ pub(crate) async fn once(
     let ended = run.follow(guardians, permission, stop_requested).await;
     job.caller.set_program(None);
     job.watches.end_run();
-    if let Some(why) = run.lapse {
-        (turn.tell)(JobInput::Lapsed(why));
-    }
-    if run.had_leftovers {
-        (turn.tell)(JobInput::Daemonized);
-    }
-    if run.had_leftovers && matches!(ended, Ok(Ended::ByItself(_))) {
+    if run.had_daemons && !std::mem::replace(&mut standby.has_warned_of_daemons, true) {
         tracing::warn!(
             role = job.role,
-            "the program left processes in the background, which gms killed: keep it in the foreground"
+            "the program left a daemon, which gms stopped: if that has work to do, keep it in the foreground"
         );
     }
+    let ended = run.conclude(ended);
     // The waiting process refuses to start the program if SIGTERM is already due when it wakes.
     if gate.is_some_and(|gate| gate.was_missed()) { Ok(Ended::NotStarted) } else { ended }
 }
@@ -131,6 +126,8 @@ struct Run<'a> {
     timed_out: bool,
     /// Whether a guardian had to end processes that outlived the program's main process.
     had_leftovers: bool,
+    /// Whether it had to end daemons, which don't count as such.
+    had_daemons: bool,
 }
 
 impl<'a> Run<'a> {
@@ -150,6 +147,7 @@ impl<'a> Run<'a> {
             stalled_at: None,
             timed_out: false,
             had_leftovers: false,
+            had_daemons: false,
         }
     }
 
@@ -214,6 +212,28 @@ impl<'a> Run<'a> {
             Some(_) => Ended::Told(code),
             None if is_program_code => Ended::ByItself(code),
             None => Ended::WithGuardian(code),
+        })
+    }
+
+    /// Reports a lapse and killed work. Returns how the run has `ended`, in view of the latter.
+    fn conclude(&self, ended: io::Result<Ended>) -> io::Result<Ended> {
+        if let Some(why) = self.lapse {
+            (self.turn.tell)(JobInput::Lapsed(why));
+        }
+        if !self.had_leftovers {
+            return ended;
+        }
+        (self.turn.tell)(JobInput::Daemonized);
+        if matches!(ended, Ok(Ended::ByItself(_))) {
+            tracing::warn!(
+                role = self.job.role,
+                "the program left processes in the background, which gms killed: keep it in the foreground"
+            );
+        }
+        Ok(match ended? {
+            Ended::ByItself(0) => Ended::ByItself(self.job.killed_work_code),
+            Ended::Told(0) => Ended::Told(self.job.killed_work_code),
+            other => other,
         })
     }
 
@@ -299,6 +319,7 @@ impl<'a> Run<'a> {
         }
         self.has_tripwire &= notice != Notice::NoTripwire;
         self.had_leftovers |= notice == Notice::Leftovers;
+        self.had_daemons |= notice == Notice::Daemons;
         match notice {
             Notice::NoTimer | Notice::NoTripwire => NO_BACKSTOP.call_once(|| {
                 tracing::warn!("this system sets no deadline for the program, so a frozen gms can't stop it: see gms doctor");
@@ -314,7 +335,7 @@ impl<'a> Run<'a> {
                 tracing::warn!(role = self.job.role, "the lease was not renewed in time: gms stops the program");
                 self.stop_for_lapse();
             }
-            Notice::Ready | Notice::Stray | Notice::Stop | Notice::Leftovers => {}
+            Notice::Ready | Notice::Stray | Notice::Stop | Notice::Leftovers | Notice::Daemons => {}
         }
     }
 }

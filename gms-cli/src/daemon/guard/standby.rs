@@ -23,7 +23,7 @@ use super::gate::{Gate, Waiting};
 use super::link::{self, Notice, Permission, ToGuardian};
 use super::program::Program;
 use super::tree::{self, Tree};
-use super::{guardian, split};
+use super::{guardian, linger, split};
 use crate::daemon::logging::{Labels, Quota};
 use crate::exit::PANICKED;
 
@@ -78,12 +78,14 @@ impl Guardians {
             command.env_remove(variable);
         }
         let realtime = job.realtime.then_some((guardian::REALTIME, "1"));
-        let linger = (!job.linger.is_zero()).then(|| (guardian::LINGER, job.linger.as_millis().to_string()));
+        let linger = (!job.linger.is_zero()).then(|| (linger::LIMIT, job.linger.as_millis().to_string()));
+        let only_work = (!job.counts_daemons).then_some((linger::ONLY_WORK, "1"));
         let shared = job.is_one_of_many.then_some((guardian::SHARED, "1"));
         let outer = Command::from(command)
             .env("GMS_ROLE", &job.role)
             .envs(realtime)
             .envs(linger)
+            .envs(only_work)
             .envs(shared)
             .spawn()?;
         // A crontab's jobs share this process, and the cleanup of one must not kill another's guardian.
@@ -152,6 +154,8 @@ pub(crate) struct Standby {
     pub(crate) capture: Option<Capture>,
     /// How much output the job may still send to journald. All its runs share it.
     journal_quota: Arc<Mutex<Quota>>,
+    /// Whether the log has said that a run of the job has left a daemon.
+    pub(super) has_warned_of_daemons: bool,
 }
 
 impl Standby {

@@ -29,6 +29,8 @@ use crate::{output, remote};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long queued log lines may take to be written at the end.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+/// The exit code of `gms lock` if work in the background ran out of time, as that of `timeout`.
+const KILLED_WORK: i32 = 124;
 
 /// `gms lead --at`
 pub(crate) fn lead(args: &LeadArgs, at: &str) -> Result<Code, Failure> {
@@ -73,8 +75,10 @@ pub(crate) fn lock(args: &LockArgs) -> Result<Code, Failure> {
     let names_holder = args.verbose || std::io::stderr().is_terminal();
     job.spec.kind = JobKind::Lock(LockSpec { is_try, wait, connect_timeout: at.timeout });
     job.kind = Kind::Lock(names_holder.then(|| member.clone().into()));
-    // A helper such as ssh-agent would otherwise hold up all waiters for ever.
+    // Work such as `kubectl port-forward &` would otherwise hold up all waiters for ever.
     job.program.linger = args.stop_timeout;
+    job.program.counts_daemons = false;
+    job.program.killed_work_code = KILLED_WORK;
     let log = Targets::new().with_default(LevelFilter::WARN);
     execute(job, (&log, LogFormat::Text), async |job| {
         let standby = Standby::start(&job.program).map_err(|error| Failure {

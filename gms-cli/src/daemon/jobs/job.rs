@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -135,6 +135,8 @@ impl Job {
             run_timeout: None,
             stop_timeout,
             linger: Duration::ZERO,
+            counts_daemons: true,
+            killed_work_code: 0,
             realtime: false,
             captures_output: false,
             labels_output: false,
@@ -164,10 +166,11 @@ impl Job {
         self.program.captures_output = true;
     }
 
-    /// Lets a run last until its work in the background ends, unless `waits` says no.
+    /// Lets a run last until its work in the background ends, unless `waits` says no. A yes includes daemons.
     fn wait_for_background(&mut self, waits: Option<bool>) {
         // Even then it gets some time, because scripts often end before their `tee` or `sendmail`.
         self.program.linger = if waits == Some(false) { self.program.stop_timeout } else { FOR_EVER };
+        self.program.counts_daemons = waits == Some(true);
     }
 
     pub(crate) fn of_lead(args: &LeadArgs) -> Result<Self, Failure> {
@@ -253,6 +256,7 @@ impl Job {
         };
         job.set_schedule(spec, scheduled);
         job.wait_for_background(options.wait_for_background);
+        job.program.counts_daemons |= is_detached(task);
         job
     }
 
@@ -275,7 +279,8 @@ impl Job {
 
     /// Takes a new version of its line, unless that has other times or options. Returns whether it did.
     pub(super) fn adopt(&self, new: &Arc<Task>) -> bool {
-        let schedule_and_options = |task: &Task| (task.entry.schedule.text(), task.entry.options.clone());
+        let schedule_and_options =
+            |task: &Task| (task.entry.schedule.text(), task.entry.options.clone(), is_detached(task));
         let Some(line) = self.line() else { return false };
         if schedule_and_options(&line.task.borrow()) != schedule_and_options(new) {
             return false;
@@ -324,4 +329,10 @@ impl Job {
             tracing::warn!("{warning}");
         }
     }
+}
+
+/// Whether the line moves its whole command to a new session, which then holds its work.
+fn is_detached(task: &Task) -> bool {
+    let program = task.entry.command.split_whitespace().next().unwrap_or_default();
+    Path::new(program).ends_with("setsid")
 }

@@ -21,7 +21,21 @@ fn streams_and_exit_codes_pass_through() {
     host.expect("gms lock x gms lock y echo nested", 0, "nested");
     host.expect("nohup gms lock x sh -c 'kill -HUP $$; echo alive'", 0, "alive");
     host.expect("gms lock x sh -c '(sleep 0.2; echo late) &'; echo released", 0, "late\nreleased");
-    host.expect("gms lock x --stop-timeout 50ms sh -c 'sleep 1000 &'", 0, "");
+}
+
+#[test]
+fn it_fails_if_it_had_to_kill_work() {
+    let host = Host::start();
+    host.expect("gms lock x --stop-timeout 50ms sh -c 'sleep 1000 &'", 124, "which gms killed");
+    host.expect("gms lock x --stop-timeout 50ms sh -c 'sleep 1000 & exit 3'", 3, "which gms killed");
+}
+
+#[test]
+fn a_daemon_does_not_hold_it() {
+    let host = Host::start();
+    host.write("job", format!("{DAEMON}\n(sleep 0.7; echo late) &"));
+    let said = host.expect("gms lock x --stop-timeout 1h sh job", 0, "left a daemon");
+    assert!(said.contains("late") && !is_running(host.program(0).0), "{said}");
 }
 
 #[test]

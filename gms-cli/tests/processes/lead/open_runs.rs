@@ -101,6 +101,42 @@ fn a_run_lasts_until_its_background_work_ends() {
 }
 
 #[test]
+fn a_daemon_neither_holds_nor_fails_a_run() {
+    side_by_side(["", "--wait-for-background=false"], |flag| {
+        let host = Host::start();
+        let _job = start(&host, &format!("gms lead x --at $GMS_AT --stop-timeout 1h {flag}"), DAEMON);
+        for nth in 0..2 {
+            host.expect("gms roles run x --wait", 0, "succeeded");
+            assert!(!is_running(host.program(nth).0));
+        }
+        host.wait_for("log", "left a daemon");
+        assert_eq!(host.read("log").matches("left a daemon").count(), 1);
+    });
+}
+
+#[test]
+fn a_line_waits_for_daemons_only_if_asked() {
+    let host = Host::start();
+    host.write("daemon", DAEMON);
+    let lines = "# gms: name=plain\n@yearly . ./daemon; (sleep 1.2; echo late) &\n\
+                 # gms: name=asked wait-for-background=true\n@yearly (setsid sh -c 'sleep 1.2; echo late' &)\n\
+                 # gms: name=detached\n@yearly setsid sh -c 'sleep 1.2; echo late' &";
+    host.crontab("jobs", lines);
+    let _cron = host.spawn("gms cron jobs --at $GMS_AT");
+    let names = ["plain", "asked", "detached"];
+    for name in names {
+        host.member.wait_answer(&format!("GET /v1/roles/{name}"), |role| role["owner"].is_string());
+        host.expect(&format!("gms roles run {name}"), 0, "");
+    }
+    for name in names {
+        host.member
+            .wait_answer(&format!("GET /v1/roles/{name}/runs"), |all| all["runs"][0]["exit_code"] == 0);
+        assert_has(&host.expect(&format!("gms roles logs {name}"), 0, "succeeded"), &["\nlate\n"]);
+    }
+    assert!(!is_running(host.program(0).0));
+}
+
+#[test]
 fn killed_work_is_reported() {
     both_ways(|host, lead| {
         let flags = "--wait-for-background=false --stop-timeout 10ms --retries 3";
