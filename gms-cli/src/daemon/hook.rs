@@ -17,6 +17,8 @@ use super::guard::{self, Awaited};
 
 /// How much is kept of each stream that a hook prints to.
 const OUTPUT_BYTES_MAX: u64 = 500;
+/// A timeout passes in this many steps. A stall of `gms` uses up only one, however long it is.
+const TIMEOUT_STEPS: u32 = 10;
 /// How often to poll for the end of a process group that may go on.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
@@ -105,8 +107,16 @@ impl Hook<'_> {
             never = read_start(stdout, &mut printed.stdout) => match never {},
             never = read_start(stderr, &mut printed.stderr) => match never {},
             status = child.wait() => Ok(Some(guard::code_of(status?))),
-            () = sleep(self.timeout) => Ok(None),
+            // After a stall, the runtime may not know yet that the hook has ended.
+            () = sleep_while_awake(self.timeout) => Ok(child.try_wait()?.map(guard::code_of)),
         }
+    }
+}
+
+/// Sleeps for longer if `gms` stands still meanwhile. The hook may have been frozen with it, or waited at a full pipe.
+async fn sleep_while_awake(time: Duration) {
+    for _ in 0..TIMEOUT_STEPS {
+        sleep(time / TIMEOUT_STEPS).await;
     }
 }
 

@@ -187,6 +187,10 @@ impl<'a> Run<'a> {
                     self.stop_began.get_or_insert_with(clock::now);
                 }
                 () = &mut time_is_up, if self.stop_began.is_none() => {
+                    // After a stall, the runtime may not know yet that the program has ended.
+                    if let Some(code) = guardians.exit_notice.try_take() {
+                        break (code, true);
+                    }
                     tracing::warn!(role = job.role, "the run has reached --run-timeout: gms stops the program");
                     (self.stop_began, self.timed_out) = (Some(clock::now()), true);
                 }

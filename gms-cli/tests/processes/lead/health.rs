@@ -227,3 +227,22 @@ fn a_failed_check_leaves_no_work() {
         expect_end(host.program(0).0);
     });
 }
+
+#[test]
+fn a_stall_of_gms_is_no_timeout() {
+    // The first check ends during the stall. The second can't, as if it were frozen too.
+    side_by_side(["stopped", "resumed"], |awaited| {
+        let host = Host::start();
+        let check = format!("echo >> checks; until test -e {awaited}; do sleep 0.02; done");
+        let flags = format!("--health-cmd '{check}' --health-timeout 2s --health-interval 1h");
+        let job = host.spawn(&format!("gms lead x --at $GMS_AT {flags} -- sleep 1000"));
+        wait_for_checks(&host, 1);
+        job.signal(Signal::STOP);
+        host.write("stopped", "");
+        std::thread::sleep(Duration::from_millis(2200));
+        job.signal(Signal::CONT);
+        host.write("resumed", "");
+        host.wait_for("log", "the health check ");
+        assert_has(&host.read("log"), &["the health check passes"]);
+    });
+}

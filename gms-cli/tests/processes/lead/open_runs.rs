@@ -150,6 +150,21 @@ fn killed_work_is_reported() {
 }
 
 #[test]
+fn a_stall_of_gms_is_no_run_timeout() {
+    // The turn must outlast the stall.
+    let host = Host::with_timeout(2 * T);
+    let script = "echo $$ 0 >> starts; while test -e go; do sleep 0.02; done";
+    let job = start(&host, "gms lead x --at $GMS_AT --run-timeout 1s", script);
+    let _order = host.spawn("gms roles run x");
+    host.program(0);
+    job.signal(Signal::STOP);
+    fs::remove_file(host.file("go")).unwrap();
+    std::thread::sleep(Duration::from_millis(1100));
+    job.signal(Signal::CONT);
+    assert_eq!(ended(&host)["exit_code"], 0);
+}
+
+#[test]
 fn a_trusted_exit_code_covers_no_background_work() {
     let host = Host::start();
     let script = r#"(while kill -0 $$; do sleep 0.05; done; eval "$WORK") &"#;
