@@ -36,6 +36,9 @@ const EXIT_MAX: Duration = Duration::from_secs(1);
 
 /// How long guardians that are slow to start keep others waiting.
 const START_MAX: Duration = Duration::from_secs(1);
+/// How long the first and the second guardians may take to start. The first may be frozen. If the second are slow
+/// too, the host is more likely busy.
+const START_LIMITS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(30)];
 
 /// Limits how many runs of a crontab start their guardians at once. Each start blocks the thread that renews
 /// all permissions.
@@ -188,23 +191,38 @@ impl Standby {
 
     /// Waits until only the gate holds the program back. Starts guardians unless unused ones are alive.
     pub(super) async fn prepare(&mut self, job: &Program) -> io::Result<Waiting> {
-        let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
-        let gate = match &mut self.gate {
-            Some(gate) if is_alive => gate,
-            _ => {
-                self.dismiss().await;
-                let _permit = STARTS.acquire().await;
-                let (guardians, gate) = Guardians::start(job)?;
-                self.guardians = Some(guardians);
-                let gate = self.gate.insert(gate);
-                // This wait only holds the permit. The call below gets the result.
-                let _ = timeout(START_MAX, gate.reached()).await;
-                gate
+        // A guardian that freezes as it starts has no timer yet, and would hold the turn for ever.
+        for limit in START_LIMITS {
+            let gate = self.ensure_started(job).await?;
+            if let Ok(reached) = timeout(limit, gate.reached()).await {
+                let waiting = reached?;
+                self.guardians.iter().for_each(|guardians| guardians.tree.add_guardian(waiting.guardian));
+                return Ok(waiting);
             }
-        };
-        let waiting = gate.reached().await?;
-        self.guardians.iter().for_each(|guardians| guardians.tree.add_guardian(waiting.guardian));
-        Ok(waiting)
+            self.kill().await;
+        }
+        Err(io::Error::other("its guardians did not start in time"))
+    }
+
+    async fn ensure_started(&mut self, job: &Program) -> io::Result<&mut Gate> {
+        let is_alive = self.guardians.as_mut().is_some_and(|all| matches!(all.outer.try_wait(), Ok(None)));
+        if !is_alive || self.gate.is_none() {
+            self.dismiss().await;
+            let _permit = STARTS.acquire().await;
+            let (guardians, gate) = Guardians::start(job)?;
+            self.guardians = Some(guardians);
+            // This wait only holds the permit. The caller gets the result.
+            let _ = timeout(START_MAX, self.gate.insert(gate).reached()).await;
+        }
+        Ok(self.gate.as_mut().expect("it has been started"))
+    }
+
+    /// Ends guardians that may be frozen.
+    async fn kill(&mut self) {
+        if let Some(guardians) = &mut self.guardians {
+            let _ = guardians.outer.start_kill();
+        }
+        self.dismiss().await;
     }
 
     /// Gives the prepared guardians their first permission, and returns their notices once they have set their timers.
@@ -220,8 +238,7 @@ impl Standby {
         if let Ok(notices) = timeout(patience, guardians.ready()).await {
             return Ok(Some(notices));
         }
-        let _ = guardians.outer.start_kill();
-        self.dismiss().await;
+        self.kill().await;
         Ok(None)
     }
 

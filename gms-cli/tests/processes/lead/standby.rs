@@ -79,3 +79,25 @@ fn killed_guardians_are_replaced_before_the_turn() {
         assert!(is_running(scene.program(0).0));
     }
 }
+
+#[test]
+fn a_guardian_that_freezes_as_it_starts_is_replaced() {
+    let host = Host::start();
+    // Only a race finds the guardian before it has started the others.
+    for _ in 0..200 {
+        host.write("ran", "");
+        let mut lock = host.spawn("gms lock x sh -c 'echo yes > ran'");
+        let mut outer = None;
+        while outer.is_none() && lock.0.try_wait().unwrap().is_none() {
+            outer = only_child(lock.pid());
+        }
+        let Some(outer) = outer.filter(|pid| send_signal(*pid, Signal::STOP).is_ok()) else { continue };
+        let below = fs::read_to_string(format!("/proc/{outer}/task/{outer}/children"));
+        let is_caught = below.is_ok_and(|it| it.is_empty()) && host.read("ran").is_empty();
+        assert!(lock.ended().success() && host.read("ran") == "yes\n");
+        if is_caught {
+            return expect_end(outer);
+        }
+    }
+    panic!("no guardian was caught in time");
+}
