@@ -5,15 +5,19 @@
 //!
 //! A sound check must never be refused. So a search with any option that is unknown here counts as sound.
 
+use std::sync::LazyLock;
+
 use regex::{Regex, RegexBuilder};
 
 use crate::shell::{self, is_among};
 
 /// Matches `ps` where a command begins. So it skips `ssh HOST ps`.
-const SEARCH: &str = r"(?:^|[;&|(!{\n]|\b(?:if|then|exec|sudo) )\s*(?:[\w./-]*/)?(ps )";
+static SEARCH: LazyLock<Regex> =
+    LazyLock::new(|| compiled(r"(?:^|[;&|(!{\n]|\b(?:if|then|exec|sudo) )\s*(?:[\w./-]*/)?(ps )"));
 /// Matches the options with which `ps` prints the arguments of all processes.
-const PS_WITH_ARGUMENTS: &str =
-    r"^(-?[auwf]*x[auwf]*|-[aeAlw]*[fF][aeAlw]*|-[eA]o \S*(args|cmd|command)\S*)$";
+static PS_WITH_ARGUMENTS: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(r"^(-?[auwf]*x[auwf]*|-[aeAlw]*[fF][aeAlw]*|-[eA]o \S*(args|cmd|command)\S*)$")
+});
 /// Bounds the time that a huge command takes.
 const SEARCHES_MAX: usize = 16;
 
@@ -49,10 +53,17 @@ fn ends_in_background(syntax: &str) -> bool {
     is_whole_list && !may_end_early && !rest.ends_with('&')
 }
 
+fn compiled(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is valid")
+}
+
 /// Where each search begins.
 fn starts(syntax: &str) -> Vec<usize> {
-    let search = Regex::new(SEARCH).expect("the pattern is valid");
-    let starts = search.captures_iter(syntax).filter_map(|found| Some(found.get(1)?.start()));
+    // Each command reads all checks, and compiling the pattern takes long.
+    if !syntax.contains("ps ") {
+        return Vec::new();
+    }
+    let starts = SEARCH.captures_iter(syntax).filter_map(|found| Some(found.get(1)?.start()));
     starts.take(SEARCHES_MAX).collect()
 }
 
@@ -79,7 +90,7 @@ fn decides(check: &str, syntax: &str, start: usize) -> bool {
 fn finds_its_grep(text: &str) -> Option<bool> {
     let commands = pipeline(text)?;
     let (ps, greps) = commands.split_first()?;
-    if !Regex::new(PS_WITH_ARGUMENTS).expect("the pattern is valid").is_match(&ps[1..].join(" ")) {
+    if !PS_WITH_ARGUMENTS.is_match(&ps[1..].join(" ")) {
         return None;
     }
     let mut lines = Vec::from_iter(greps.iter().map(|words| words.join(" ")));
