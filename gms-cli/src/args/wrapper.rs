@@ -2,8 +2,10 @@
 //!
 //! `gms` shortens its own line in the process list, but can't change those of its ancestors. After
 //! `sudo gms run --health-cmd 'pgrep -f shop.py'`, that line has the pattern for as long as the member runs.
+//! But an ancestor may also be the service, or end with it. So only one whose line names `gms` counts.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -13,10 +15,6 @@ use super::services::ServiceList;
 use crate::exit::Failure;
 use crate::shell::is_among;
 
-/// Programs that only start another.
-const WRAPPERS: &str = "sudo su runuser timeout flock unshare tini docker-init dumb-init";
-/// With `-c`, these have their whole script in their line.
-const SHELLS: &str = "sh ash bash dash ksh zsh";
 /// A shell that has started `gms` in the background gets this many pauses to end.
 const PAUSES: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(50);
@@ -59,18 +57,19 @@ fn lasting_wrapper(pattern: &Regex) -> Option<String> {
     wrapper_with(pattern)
 }
 
-/// The name of the nearest ancestor that matches `pattern`, and that can't be the service itself.
+/// The name of the nearest ancestor that matches `pattern`, and that would outlive the service.
 fn wrapper_with(pattern: &Regex) -> Option<String> {
+    // Such as `gms run`. A shell's line has the later words in another form, with quotes and variables.
+    let [program, command, ..] = crate::title::arguments() else { return None };
+    let own = format!("{} {}", Path::new(program).file_name()?.display(), command.display());
     let mut ancestors = std::iter::successors(parent_of("self"), |pid| parent_of(pid));
     ancestors.find_map(|pid| {
         let name = read(&pid, "comm")?.trim().to_owned();
-        let line = read(&pid, "cmdline")?;
-        let mut options = line.split('\0').skip(1).take_while(|word| word.starts_with('-'));
-        let has_script =
-            is_among(SHELLS, &name) && options.any(|it| !it.starts_with("--") && it.contains('c'));
-        let quotes_check = line.contains("pgrep ");
-        let is_wrapper = is_among(WRAPPERS, &name) || has_script || quotes_check;
-        (is_wrapper && pattern.is_match(&line.replace('\0', " "))).then_some(name)
+        let line = read(&pid, "cmdline")?.replace('\0', " ");
+        // As in `sh -c 'gms run & python shop.py'`.
+        let last_command = line.rsplit(" & ").next()?;
+        let ends_with_service = pattern.is_match(last_command) && !last_command.contains(&own);
+        (line.contains(&own) && pattern.is_match(&line) && !ends_with_service).then_some(name)
     })
 }
 

@@ -137,11 +137,21 @@ fn a_check_that_finds_the_shell_of_gms_is_refused() {
     );
     let service = r#"--service 'web.health_cmd = "pgrep -f shop.py"'"#;
     host.expect(&format!("{run} {service}; exit $?"), 2, "in the command line of sh");
-    host.write_script("start", &format!("#!/bin/sh\n{run} --health-cmd 'pgrep -f shop.py'; exit $?"));
-    host.expect("true shop.py; ./start; exit $?", 2, "in the command line of sh");
+    host.expect(&format!("{run} --health-cmd 'pgrep -f shop.py' & wait $!"), 2, "in the command line of sh");
     // This shell ends soon. Without --join, gms lead ends too, but only after it has accepted the check.
     host.expect("gms lead x --health-cmd 'pgrep -f shop.py' -- true > said 2>&1 & sleep 0.1", 0, "");
     host.wait_for("said", "name the voters");
+}
+
+#[test]
+fn a_check_may_find_an_ancestor_that_is_its_service() {
+    let host = Host::start();
+    // Without --join, gms lead ends, but only after it has accepted the check.
+    let lead = "gms lead x --health-cmd 'pgrep -f shop.py' -- true > said 2>&1";
+    host.write("shop.py", "until test -s said; do sleep 0.02; done; cat said; rm said");
+    host.expect(&format!("{lead} & sh shop.py; exit"), 0, "name the voters");
+    host.write("shop.py", format!("{lead}; cat said"));
+    host.expect("timeout 20 sh shop.py; exit", 0, "name the voters");
 }
 
 #[test]
