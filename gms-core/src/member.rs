@@ -311,12 +311,8 @@ pub enum RecordFault {
         "a member has at most 16 tags, with keys of 1 to 64 bytes and values of at most 128: leave some out, or shorten them"
     )]
     Tags,
-    /// A key has two values, or a tag would be read as other tags in a filter. Only a member's own tags are
-    /// checked for that.
-    #[error(
-        "a key has one value, and no tag may read as other tags in a list such as a=1,b=2: set each key once, and \
-         choose other signs than a comma, or than = in a key"
-    )]
+    /// A key has two values. Only a member's own tags are checked for that.
+    #[error("a key has one value: set each key once")]
     AmbiguousTags,
     /// Too many roles, or one with too long a name.
     #[error(

@@ -70,7 +70,7 @@ fn flatten(lists: &mut Vec<String>) {
     *lists = lists.iter().flat_map(|text| list(text)).map(String::from).collect();
 }
 
-/// Refuses tags that contradict each other, or that would mean something else in a list.
+/// Refuses tags that contradict each other.
 pub(crate) fn check_tags(given: &[(String, String)]) -> Result<(), Failure> {
     tags::check(given).map_err(|why| Failure::usage(excerpt(&why)))
 }

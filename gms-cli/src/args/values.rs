@@ -185,8 +185,11 @@ pub(super) fn tag_filter(text: &str) -> Result<String, String> {
     checked.map(|()| text.into()).map_err(|why| excerpt(&why))
 }
 
-/// Parses one `KEY=VALUE`.
+/// Parses one `KEY=VALUE`. Refuses what `--tag` takes for a list.
 pub(super) fn tag(text: &str) -> Result<(String, String), String> {
+    if tags::parse_setting(text).is_ok_and(|tags| tags.len() > 1) {
+        return Err("in --tag, a comma ends a tag: give each tag its own argument".into());
+    }
     tags::parse_one(text).map_err(|why| excerpt(&why))
 }
 

@@ -105,7 +105,7 @@ fn a_filter_without_a_match_says_what_there_is() {
 fn a_tag_means_the_same_everywhere_or_is_refused() {
     const RUN: &str = "run --bind 127.0.0.1:0 --http 127.0.0.1:0";
     let dir = TempDir::new().unwrap();
-    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,port=8080,token=abc=="]);
+    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,token=abc==,port=8080"]);
     wait_one_view([&a].into_iter());
     for (tags, why) in [("owner=cn=ops,ou=it", "comma ends a tag"), ("a=1,a=2", "one for each key")] {
         dir.write("file.toml", format!("tag = ['{tags}']"));
@@ -117,17 +117,19 @@ fn a_tag_means_the_same_everywhere_or_is_refused() {
     says(&mut dir.command(&format!("{RUN} --tag a=1 --tag a=2")), 2, "one for each key");
     says(&mut ask(&a, "tag set a=1 a=2"), 2, "one for each key");
     says(&mut ask(&a, "members --tag a=1 --tag a=2"), 2, "one for each key");
-    says(&mut ask(&a, "tag set owner=cn=ops,ou=it"), 2, "comma ends a tag");
-    for set in [json!({ "owner": "cn=ops,ou=it" }), json!({ "a=b": "c" }), json!({ "a": "1," })] {
-        assert_eq!(a.http("POST /v1/tags", &json!({ "set": set }).to_string()).0, 422, "{set}");
-    }
+    says(&mut ask(&a, "tag set zone=a,rack=1"), 2, "give each tag its own argument");
     let client = gms_api::client::Blocking::new(gms_api::client::Client::new(&a.http)).unwrap();
     let read = client.ask(async |client| client.watch_serving(&[("service", "web,port=8080")]).next().await);
     assert_has(&read.unwrap_err().to_string(), &["comma ends a tag"]);
 
-    // No list can take this value for something else.
-    stdout(&mut ask(&a, "tag set shards=1,2"));
-    let expected = json!({ "service": "web", "port": "8080", "token": "abc==", "shards": "1,2" });
+    // Outside a list, a value may be any text.
+    let text = r#"{"a":1,"url":"/x?y=1"}"#;
+    stdout(&mut ask(&a, &format!("tag set shards=1,2 owner=cn=ops,ou=it json={text}")));
+    assert_eq!(a.http("POST /v1/tags", &json!({ "set": { "labels": "a,b=c" } }).to_string()).0, 202);
+    let expected = json!({
+        "service": "web", "port": "8080", "token": "abc==",
+        "shards": "1,2", "owner": "cn=ops,ou=it", "json": text, "labels": "a,b=c",
+    });
     a.wait_answer("GET /v1/serving?tag=token=abc==,port=8080", |list| list["members"][0]["tags"] == expected);
 }
 

@@ -1,8 +1,7 @@
-//! Tags as text, for flags, files and filters, so that a tag means the same wherever it enters.
+//! Tags as text, for flags, files and filters.
 //!
-//! In a list such as `service=web,port=8080`, a comma ends a tag and the first `=` ends its key. There are no
-//! escapes. Other entrances take a key and a value, so they [`check`] that a list would not read those as something
-//! else. A peer's record is not checked, so it may have any tags.
+//! A value may be any text. In a list such as `service=web,port=8080`, a comma ends a tag and the first `=` ends
+//! its key. There are no escapes, so a value with a comma needs an entrance that takes one tag at a time.
 //!
 //! Errors are sentences that name the tag.
 
@@ -28,24 +27,45 @@ pub fn parse_one(text: &str) -> Result<Tag, String> {
     }
 }
 
-fn parse_list(text: &str) -> Result<Vec<Tag>, String> {
-    text.split(',').map(str::trim_start).filter(|item| !item.is_empty()).map(parse_one).collect()
-}
-
 /// Parses the tags that a member is to have.
 ///
 /// # Errors
 ///
 /// An item is no tag, or the list may be meant as one tag, like `owner=cn=ops,ou=it`.
 pub fn parse_setting(text: &str) -> Result<Vec<Tag>, String> {
-    let tags = parse_list(text)?;
-    match tags.iter().rev().skip(1).find(|(_, value)| value.contains('=')) {
-        Some((key, value)) => Err(format!(
+    let items = text.split(',').map(str::trim_start).filter(|item| !item.is_empty());
+    let tags = items.map(parse_one).collect::<Result<Vec<_>, _>>()?;
+    // A value that is a tag itself may begin a list of its own, and a key with a quote may be the rest of JSON.
+    match tags.array_windows().find(|[(_, value), (next_key, _)]| is_tag(value) || next_key.contains('"')) {
+        Some([(key, value), _]) => Err(format!(
             "the value of {key} would end after {value:?}, because a comma ends a tag: if that is meant, put this tag \
-             last or give it by itself; otherwise choose another sign than the comma"
+             last or give it by itself; otherwise set it with gms tag set, or choose another sign than the comma"
         )),
         None => Ok(tags),
     }
+}
+
+/// Whether the text is a word, an `=` and a value. The padding of base64 is no value.
+fn is_tag(text: &str) -> bool {
+    let Some((key, value)) = text.split_once('=') else { return false };
+    let is_word = key.starts_with(char::is_alphabetic) && key.chars().all(char::is_alphanumeric);
+    is_word && value.chars().any(|c| c != '=')
+}
+
+/// Writes the list that [`parse_filter`] reads as these tags.
+///
+/// # Errors
+///
+/// No list means these tags, or a key has two values.
+pub fn write_filter(tags: &[Tag]) -> Result<String, String> {
+    check(tags)?;
+    let list = tags.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",");
+    if parse_filter(&list).is_ok_and(|read| read == tags) {
+        return Ok(list);
+    }
+    Err(format!(
+        "the filter {list:?} would find other tags, because a comma ends a tag and the first = ends its key"
+    ))
 }
 
 /// Parses the tags that a member must have to be selected. An empty text selects all.
@@ -60,21 +80,14 @@ pub fn parse_filter(text: &str) -> Result<Vec<Tag>, String> {
     check(&tags).map(|()| tags)
 }
 
-/// Refuses tags that a list would read as others, and a key with two values.
+/// Refuses a key with two values.
 ///
 /// # Errors
 ///
-/// Names the first such tag.
+/// Names the first such key.
 pub fn check(tags: &[Tag]) -> Result<(), String> {
     let mut values = BTreeMap::new();
-    for tag @ (key, value) in tags {
-        // A list refuses some values, such as `1,2`. That misleads nobody, so they may stay.
-        if parse_list(&format!("{key}={value}")).is_ok_and(|read| read != std::slice::from_ref(tag)) {
-            return Err(format!(
-                "the tag {key:?} with the value {value:?} would be something else in --tag and in filters, where a \
-                 comma ends a tag and the first = ends its key: give each tag by itself, or choose other signs"
-            ));
-        }
+    for (key, value) in tags {
         if let Some(earlier) = values.insert(key, value).filter(|earlier| *earlier != value) {
             return Err(format!(
                 "the tag {key} has the values {earlier:?} and {value:?}, but a member has one for each key: leave one out"
@@ -141,7 +154,10 @@ mod tests {
             ("service=web,port=8080", Some(2)),
             ("a=1,, b=x y,", Some(2)),
             ("zone=a,token=abc==", Some(2)),
+            ("wgkey=AAAA=,token=BB==,zone=a", Some(3)),
+            ("url=/x?y=1,needs=>=1.2,flag=--level=2,zone=a", Some(4)),
             ("owner=cn=ops,", Some(1)),
+            (r#"json={"a":1,"url":"/x?y=1"}"#, None),
             ("owner=cn=ops,ou=it", None),
             ("shards=1,2", None),
         ] {
@@ -173,13 +189,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_tag_that_passes_is_itself_or_refused_in_every_list(key in "[a,= ]{1,4}", value in "[a,= ]{0,5}") {
-            let text = format!("{key}={value}");
+        fn a_written_filter_is_read_as_its_tags(key in "[a,= ]{1,4}", value in "[a,= ]{0,5}") {
             let tags = vec![(key, value)];
-            if check(&tags).is_ok() {
-                for read in [parse_setting(&text), parse_filter(&text)].into_iter().flatten() {
-                    prop_assert_eq!(&read, &tags);
-                }
+            prop_assert!(check(&tags).is_ok());
+            if let Ok(list) = write_filter(&tags) {
+                prop_assert_eq!(parse_filter(&list), Ok(tags));
             }
         }
     }

@@ -205,10 +205,9 @@ impl MemberWatch {
         // The cluster whose stale list is acceptable: only that of the last list.
         let stale_of = if self.accepts_stale { last.map(|it| it.cluster_id.clone()) } else { None };
         let (list, leases_ended) = if let Some(filter) = &self.serving_tags {
-            tags::check(filter).map_err(|why| client.error(ErrorKind::Invalid(why)))?;
-            let pairs: Vec<_> = filter.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let tag = tags::write_filter(filter).map_err(|why| client.error(ErrorKind::Invalid(why)))?;
             let after = last.map(|it| it.version.clone());
-            let query = ServingQuery { tag: Some(pairs.join(",")), after, wait_ms: Some(0), stale_of };
+            let query = ServingQuery { tag: Some(tag), after, wait_ms: Some(0), stale_of };
             // A new cluster gives no serving list until it has waited out the old cluster's leases.
             let leases_ended = true;
             (client.serving(query).await.inspect_err(&mut back_off)?, leases_ended)

@@ -6,7 +6,7 @@ use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAcc
 use gms_core::CommandError;
 use gms_core::event::{State, StopReason};
 use gms_core::followers::services_of;
-use gms_core::member::{SERVICE_TAG, ServiceFault, is_services_tag, tags};
+use gms_core::member::{SERVICE_TAG, ServiceFault, is_services_tag};
 use gms_core::wire::WireVersion;
 
 use super::call::Call;
@@ -71,7 +71,6 @@ pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted,
         return Err(Problem::invalid(format!("no tag is named: {SHAPE}")));
     }
     let pairs = Vec::from_iter(set.clone());
-    tags::check(&pairs).map_err(|why| Problem::invalid(gms_text::excerpt(&why)))?;
     let has_check = call.app.extras.config.as_ref().is_some_and(|it| it.has_health_check == Some(true));
     if has_check && set.keys().chain(&remove).any(|key| key == HEALTH_TAG) {
         return Err(Problem::conflict(format!(

@@ -197,10 +197,12 @@ async fn changes_of_tags_build_on_each_other() {
     assert_eq!(gms.change_tags(too_many, vec!["c".into()]).await.unwrap_err(), refusal);
     assert_eq!(gms.set_tag("", "1").await.unwrap_err(), refusal);
     let ambiguous = CommandError::Record(RecordFault::AmbiguousTags);
-    assert_eq!(gms.set_tag("owner", "cn=ops,ou=it").await.unwrap_err(), ambiguous);
     let twice = ["1", "2"].map(|value| ("d".to_owned(), value.to_owned()));
     assert_eq!(gms.set_tags(twice.into()).await.unwrap_err(), ambiguous);
-    assert!(builder(3).tag("d", "1").check().is_ok() && builder(3).tag("d=", "1").check().is_err());
+    assert!(builder(3).tag("d", "1").tag("d", "2").check().is_err());
+    let json = r#"{"a":1,"url":"/x?y=1"}"#;
+    assert!(builder(3).tag("d", json).check().is_ok());
+    gms.set_tag("a", json).await.unwrap();
     gms.set_tag("a", "4").await.unwrap();
     m1.until_view(|change| change.view.by_name("m1").unwrap().tag("a") == Some("4")).await;
     let expected = [("a", "4"), ("c", "3")].map(|(key, value)| (key.to_owned(), value.to_owned()));
