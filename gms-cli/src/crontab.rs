@@ -344,9 +344,6 @@ impl Reader<'_> {
     fn finish(mut self) -> Crontab {
         self.expect_no_comment();
         let mut found = self.found;
-        if self.format.name_in_folder.is_none() {
-            found.mistakes.extend(names::remove_revealing(&mut found.entries));
-        }
         names::complete(&mut found.entries, self.format.name_in_folder.as_deref(), &mut found.doubts);
         found.mistakes.extend(names::remove_repeated(&mut found.entries));
         found.mistakes.sort_by_key(|mistake| mistake.line);

@@ -19,13 +19,13 @@ pub(super) struct Comment {
 
 /// The options in the text of a comment, if it is meant to have some.
 pub(super) fn options_in(text: &str) -> Option<&str> {
-    let rest = text
-        .split_at_checked("gms".len())
-        .filter(|(start, _)| start.eq_ignore_ascii_case("gms"))?
-        .1
-        .trim_start();
-    // A forgotten colon must not cost a job its name.
-    rest.strip_prefix(':').or_else(|| rest.split_whitespace().next()?.contains('=').then_some(rest))
+    let rest = text.split_at_checked("gms".len()).filter(|(start, _)| start.eq_ignore_ascii_case("gms"))?.1;
+    if let Some(options) = rest.trim_start().strip_prefix(':') {
+        return Some(options);
+    }
+    // A forgotten colon must not cost a job its name. But `#GMS_HOME=/opt` is a variable that is switched off.
+    let options = rest.strip_prefix(char::is_whitespace)?;
+    options.split_whitespace().next()?.contains('=').then_some(options)
 }
 
 impl Comment {

@@ -22,24 +22,6 @@ const NO_STEM: &str = "job";
 /// With a stem, a checksum and a count, a name then has at most 64 bytes.
 const FILE_BYTES_MAX: usize = 19;
 
-/// Removes each unnamed entry whose name would show a part of a value, and returns an error for it.
-///
-/// [`stem`] ignores quotes, so it takes `horse` in `PASSWORD='7&horse' psql` for the program. Every user can
-/// read a name. Another name is no cure, because hosts with an older release would run the job too.
-pub(super) fn remove_revealing(entries: &mut Vec<Entry>) -> Vec<Remark> {
-    let mistake = "the job's name would show a part of a value in its command, which may be a password: \
-                   name it with # gms: name=NAME";
-    let revealing = entries.extract_if(.., |entry| !entry.is_named && reveals_value(&entry.command));
-    revealing.map(|entry| Remark::new(entry.line, mistake)).collect()
-}
-
-fn reveals_value(command: &str) -> bool {
-    let Some(source) = stem_source(command) else { return false };
-    let offset = source.as_ptr().addr() - command.as_ptr().addr();
-    let stem = stem(command);
-    stem != NO_STEM && stem != program(command) && shell::is_in_value(command, offset)
-}
-
 /// Names the entries that no comment has named.
 pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut Vec<Remark>) {
     let mut unnamed: Vec<_> = entries.iter_mut().filter(|entry| !entry.is_named).collect();
@@ -102,7 +84,12 @@ fn program(command: &str) -> String {
 
 /// Guesses the program of a job in a single file.
 fn stem(command: &str) -> String {
-    shorten(stem_source(command), command)
+    let Some(source) = stem_source(command) else { return NO_STEM.into() };
+    let stem = shorten(Some(source), command);
+    let offset = source.as_ptr().addr() - command.as_ptr().addr();
+    // The search ignores quotes, so it takes `horse` in `PASSWORD='7&horse' psql` for the program.
+    let may_be_secret = shell::is_in_value(command, offset);
+    if may_be_secret && stem != NO_STEM { program(command) } else { stem }
 }
 
 /// The part of the command that [`stem`] takes for the program.

@@ -22,19 +22,19 @@ fn names(text: &str) -> Vec<String> {
 
 #[test]
 fn a_name_shows_no_part_of_a_value() {
-    for command in [
-        "PGPASSWORD='7&horse' psql",
-        r"PGPASSWORD=7\&horse psql",
-        r#"cd /srv && A="7 horse" psql"#,
-        "env 'PGPASSWORD=7 horse' psql",
-        r#"export "PGPASSWORD=7;horse"; psql"#,
-        r#"sh -c "A='7 horse' psql""#,
-        "A=$(echo horse) psql",
+    for (command, stem) in [
+        ("PGPASSWORD='7&horse' psql", "psql"),
+        (r"PGPASSWORD=7\&horse psql", "psql"),
+        (r#"cd /srv && A="7 horse" psql"#, "psql"),
+        ("env 'PGPASSWORD=7 horse' psql", "job"),
+        (r#"export "PGPASSWORD=7;horse"; psql"#, "psql"),
+        (r#"sh -c "A='7 horse' psql""#, "job"),
+        ("A=$(echo horse) psql", "psql"),
+        (r#"GIT_SSH_COMMAND="ssh -i keys/horse" git pull"#, "git"),
+        (r"DAY=$(date -d horse +\%F); report $DAY", "report"),
     ] {
-        let crontab = read(&format!("@daily {command}\n# gms: name=db\n@daily {command}"), false);
-        let names: Vec<_> = crontab.entries.iter().map(|entry| entry.name.as_str()).collect();
-        assert_eq!(names, ["db"], "{command}");
-        assert!(crontab.mistakes[0].text.contains("name=NAME"), "{command}");
+        let name = names(&format!("@daily {command}")).remove(0);
+        assert_eq!(name.rsplit_once('-').unwrap().0, stem, "{command}");
     }
 }
 
@@ -49,6 +49,10 @@ fn other_values_keep_their_derived_names() {
         "sh -ce 'A=1 backup'",
         "DIR=/srv/backup '/opt/backup'",
         "backup --password='7&horse'",
+        "$PHP backup.php https://example.org/horse",
+        "$PHP -f /srv/backup.php",
+        "$PYTHON -m backup",
+        "flock -n $LOCK -c 'backup'",
     ] {
         assert!(names(&format!("@daily {command}"))[0].starts_with("backup-"), "{command}");
     }
@@ -102,6 +106,11 @@ fn a_system_crontab_names_users() {
     assert!(entry.mails_only_failures);
     assert!(read("@daily /bin/x y", true).mistakes[0].text.contains("is no user"));
     assert!(read("@daily backup", true).mistakes[0].text.contains("command is missing"));
+}
+
+#[test]
+fn a_variable_that_is_switched_off_is_no_option() {
+    assert_eq!(names("#GMS_HOME=/opt\n# gms=on\n# gms name=a\n@daily x"), ["a"]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod claims;
 mod container;
 mod cron;
 mod cron_folders;
+mod cron_lines;
 mod deadline;
 mod event_hooks;
 mod faults;
