@@ -9,7 +9,7 @@ use std::time::Duration;
 use croner::parser::{CronParser, FixedTimeRule};
 use croner::{Cron, JobType, YEAR_UPPER_LIMIT};
 use gms_core::roles::{SCHEDULE_BYTES_MAX, key_hash};
-use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
 /// The name of each field, and its values.
@@ -22,6 +22,7 @@ const FIELDS: [(&str, &str); 5] = [
 ];
 /// How the error begins for a day that no year has.
 pub(crate) const NEVER: &str = "it never fires";
+const SEASON_MS: u64 = 91 * 24 * 3_600_000;
 const PERIOD_MAX: Duration = Duration::from_hours(366 * 24);
 
 /// The value of `--schedule`.
@@ -47,13 +48,17 @@ impl Expression {
     pub(crate) fn needs_zone(&self, meant: Option<&TimeZone>) -> bool {
         let Self::Cron(cron, None) = self else { return false };
         let text = cron.to_string();
-        let mut fields = text.split_whitespace();
+        let mut day_fields = text.split_whitespace().skip(2);
+        let is_daily = day_fields.all(|field| ["*", "*/1"].contains(&field));
+        let is_hourly = is_daily && (0..24).all(|hour| cron.pattern.hour_match(hour).is_ok_and(|it| it));
+        let has_minute = |minute: i32| cron.pattern.minute_match(minute.rem_euclid(60).unsigned_abs()).ok();
+        let moves_times = |offset: Offset| {
+            let moves_minute = |minute| has_minute(minute) != has_minute(minute + offset.seconds() / 60);
+            offset != Offset::UTC && (!is_hourly || (0..60).any(moves_minute))
+        };
         // The offset of each zone is a multiple of 15 minutes.
-        let fits_any_offset = matches!(fields.next(), Some("*" | "*/1" | "*/3" | "*/5" | "*/15"));
-        let has_whole_hours =
-            meant.is_some_and(|zone| zone.to_offset(Timestamp::now()).seconds() % 3600 == 0);
-        let has_same_minutes = fits_any_offset || has_whole_hours;
-        !has_same_minutes || fields.any(|field| field != "*")
+        let any_offset = [Offset::from_seconds(15 * 60).expect("it is less than a day"); 4];
+        meant.map_or(any_offset, offsets).into_iter().any(moves_times)
     }
 
     fn without_zone(text: &str) -> Result<Self, String> {
@@ -166,6 +171,17 @@ pub(crate) fn time_zone(name: &str) -> Result<TimeZone, String> {
          old names such as Japan or US/Eastern may need tzdata-legacy"
             .into()
     })
+}
+
+/// Whether both zones show the same time, all year round.
+pub(crate) fn agree(one: &TimeZone, other: &TimeZone) -> bool {
+    offsets(one) == offsets(other)
+}
+
+/// The zone's offset in each of the next four seasons.
+fn offsets(zone: &TimeZone) -> [Offset; 4] {
+    let now_ms = gms_core::clock::unix_us() / 1000;
+    [0, 1, 2, 3].map(|season| zone.to_offset(timestamp(now_ms + season * SEASON_MS)))
 }
 
 /// The host's time zones. Unit tests bring their own, because a host may have none.

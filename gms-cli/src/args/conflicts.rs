@@ -5,13 +5,14 @@
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use jiff::tz::TimeZone;
 
 use super::settings::Settings;
 use super::{environment, short_names};
-use crate::schedule::{Expression, time_zone};
+use crate::schedule::{Expression, agree, time_zone};
 
-/// The values of `TZ` that ask for UTC, or for no zone in particular.
-const NO_OTHER_ZONE: [&str; 7] = ["", "UTC", "UTC0", "Etc/UTC", "GMT", "Etc/GMT", "/etc/localtime"];
+/// The values of `TZ` that ask for no zone in particular, or for UTC even on a host without tzdata.
+const NO_OTHER_ZONE: [&str; 4] = ["", "GMT", "Etc/GMT", "/etc/localtime"];
 
 /// Applies the rules for the command that `matches` choose.
 pub(super) fn refuse(settings: &Settings, matches: &ArgMatches) -> Result<(), String> {
@@ -29,9 +30,7 @@ fn of_lead(settings: &Settings, matches: &ArgMatches) -> Result<(), String> {
     // A file or a variable may set the zone for other jobs, but a flag is meant for this one.
     if let Expression::Cron(_, Some(own)) = schedule
         && matches.value_source("time_zone") == Some(ValueSource::CommandLine)
-        && matches
-            .get_one::<jiff::tz::TimeZone>("time_zone")
-            .is_some_and(|it| it.iana_name() != own.iana_name())
+        && matches.get_one::<TimeZone>("time_zone").is_some_and(|flag| !agree(flag, own))
     {
         return Err("the schedule names its own zone, so --time-zone has no effect: remove one".into());
     }
@@ -51,7 +50,10 @@ pub(crate) fn refuse_ignored_zone(
     for name in ["CRON_TZ", "TZ"] {
         let zone = variable(name).unwrap_or_default();
         let plain = zone.trim_start_matches(':');
-        if !NO_OTHER_ZONE.contains(&plain) && schedule.needs_zone(time_zone(plain).ok().as_ref()) {
+        // The C library also takes a path, or a rule such as `UTC0`.
+        let in_tzdata = plain.rsplit("zoneinfo/").next().unwrap_or(plain);
+        let meant = time_zone(in_tzdata).ok().or_else(|| TimeZone::posix(plain).ok());
+        if !NO_OTHER_ZONE.contains(&plain) && schedule.needs_zone(meant.as_ref()) {
             return Err(format!(
                 "{name}={} does not move the schedule: set --time-zone (GMS_TIME_ZONE) to that zone, or to UTC",
                 gms_text::excerpt(&zone)

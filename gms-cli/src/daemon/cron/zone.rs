@@ -8,10 +8,9 @@ use std::path::Path;
 use jiff::tz::TimeZone;
 
 use crate::crontab::UnusableZone;
-use crate::schedule;
+use crate::schedule::{self, agree};
 
 pub(super) const LOCALTIME: &str = "/etc/localtime";
-const SEASON_MS: u64 = 91 * 24 * 3_600_000;
 
 /// Makes the next look read the files again. The library would keep their content for five minutes.
 pub(super) fn forget() {
@@ -22,19 +21,22 @@ pub(super) fn forget() {
 pub(super) fn of_host() -> Result<TimeZone, UnusableZone> {
     let Some(zone) = system() else { return Ok(TimeZone::UTC) };
     let uses_file = std::env::var_os("TZ").is_none_or(|name| name.to_string_lossy().ends_with(LOCALTIME));
-    let unusable = |mistake: String| UnusableZone { rules: zone.clone(), mistake };
-    match zone.iana_name() {
-        // cron obeys the rules, so the name would give other times.
-        Some(name) if uses_file && let Some(rules) = other_rules(Path::new(LOCALTIME), &zone) => {
-            let mistake = format!(
-                "{LOCALTIME} has the rules of another zone than {name}: set CRON_TZ above this line, or --time-zone"
-            );
-            Err(UnusableZone { rules, mistake })
-        }
-        Some(name) => schedule::time_zone(name).map_err(unusable),
-        None if agree(&zone, &TimeZone::UTC) => Ok(TimeZone::UTC),
-        None => Err(unusable("this host's time zone has no name: set CRON_TZ above this line".into())),
-    }
+    // `date` and cron obey the rules in the file, whatever its name.
+    let in_file = if uses_file { zone_in(Path::new(LOCALTIME)) } else { None };
+    let rules = in_file.unwrap_or_else(|| zone.clone());
+    let named = match zone.iana_name() {
+        Some(name) => schedule::time_zone(name).and_then(|named| {
+            // A mount follows the link, so a container has its host's rules under the name UTC.
+            agree(&named, &rules).then_some(named).ok_or_else(|| {
+                format!(
+                    "{LOCALTIME} has the rules of another zone than {name}: set CRON_TZ above this line, or --time-zone"
+                )
+            })
+        }),
+        None if agree(&rules, &TimeZone::UTC) => Ok(TimeZone::UTC),
+        None => Err("this host's time zone has no name: set CRON_TZ above this line".into()),
+    };
+    named.map_err(|mistake| UnusableZone { rules, mistake })
 }
 
 /// Returns a warning if `TZ` or `/etc/localtime` is unusable. cron then falls back on UTC too.
@@ -77,21 +79,9 @@ fn zone_in(file: &Path) -> Option<TimeZone> {
     TimeZone::tzif("local", &read_rules(file).ok()?).ok()
 }
 
-/// A mount follows the link, so a container has its host's rules under the name UTC.
-fn other_rules(file: &Path, named: &TimeZone) -> Option<TimeZone> {
-    zone_in(file).filter(|rules| !agree(rules, named))
-}
-
 fn is_broken(file: &Path) -> bool {
     let names_utc = file.read_link().is_ok_and(|target| target.ends_with("UTC"));
     file.symlink_metadata().is_ok() && zone_in(file).is_none() && !names_utc
-}
-
-/// Whether both zones have the same offset in each of the next four seasons.
-fn agree(one: &TimeZone, other: &TimeZone) -> bool {
-    let now_ms = gms_core::clock::unix_us() / 1000;
-    let mut seasons = (0..4).map(|n| schedule::timestamp(now_ms + n * SEASON_MS));
-    seasons.all(|time| one.to_offset(time) == other.to_offset(time))
 }
 
 #[cfg(test)]
@@ -99,13 +89,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mounted_or_broken_localtime_is_found() {
+    fn a_broken_localtime_is_found() {
         let zones = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/zoneinfo");
         let files = ["Europe/London", "Europe", "Etc/GMT", "missing"].map(|file| zones.join(file));
-        assert_eq!(
-            files.each_ref().map(|file| other_rules(file, &TimeZone::UTC).is_some()),
-            [true, false, false, false]
-        );
         assert_eq!(files.each_ref().map(|file| is_broken(file)), [false, true, false, false]);
     }
 }

@@ -206,6 +206,19 @@ fn a_zone_under_another_name_is_refused() {
 
 #[test]
 #[ignore = "needs user namespaces"]
+fn a_hosts_zone_in_a_debian_container_is_refused() {
+    let host = Host::start();
+    host.crontab("b", "0 3 * * * true");
+    // The engine's mount follows the link, and so replaces a file of tzdata.
+    let script = r#"cp /etc/passwd .; mount -t tmpfs none /etc; cp passwd /etc; mkdir -p /etc/zoneinfo/Etc
+        cp "$TZDIR/Europe/Berlin" /etc/zoneinfo/Etc/UTC; ln -s /etc/zoneinfo/Etc/UTC /etc/localtime
+        export TZDIR=/etc/zoneinfo TZ=Etc/UTC; gms cron b --check && exit 1
+        unset TZ; ! gms cron b --check 2>&1"#;
+    with_own_mounts(&host, script, "has the rules of another zone than Etc/UTC");
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
 fn a_corrected_time_zone_takes_effect() {
     let host = Host::start();
     host.crontab("b", "@yearly echo a\n@yearly echo b");
