@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, fs};
 
-use crate::environment_file::assignments;
+use crate::environment_file::{Assignment, assignments};
 use crate::exit::Failure;
 use crate::output;
 use crate::service_variables::withhold;
@@ -187,7 +187,10 @@ fn matching(pattern: &str) -> Vec<PathBuf> {
 
 fn variables_in(file: &Path) -> Result<Vec<Variable>, Failure> {
     let mut all = Vec::new();
-    for (line, name, value) in assignments(&read(file)?) {
+    for Assignment { line, name, value, misreading } in assignments(&read(file)?) {
+        if let Some(why) = misreading.filter(|_| value.is_ok()) {
+            return Err(Failure::usage(format!("{}, line {line}: {why}", file.display())));
+        }
         match value {
             Ok(value) => all.push(Variable::new(&name, &value, file)),
             Err(why) => output::warn(&format!("{}, line {line}: {why}", file.display())),

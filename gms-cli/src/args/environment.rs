@@ -10,9 +10,28 @@ use clap::{Command, CommandFactory as _};
 use crate::exit::Failure;
 use crate::title::arguments;
 
-/// `command` without the environment variables that are empty at the moment.
+/// Scripts use this name too, for their own purposes.
+const SERVICE: &str = "GMS_SERVICE";
+
+/// Whether a variable counts as unset. Each definition of a service has an `=`.
+pub(crate) fn is_ignored(name: &str, value: &str) -> bool {
+    value.is_empty() || (name == SERVICE && !value.contains('='))
+}
+
+/// Returns a warning for `gms run`, whose user may have meant that variable for it.
+pub(super) fn doubt() -> Option<String> {
+    let value = std::env::var(SERVICE).ok().filter(|value| !value.is_empty())?;
+    is_ignored(SERVICE, &value).then(|| {
+        format!("{SERVICE} defines no service, and is ignored: for one, write NAME = {{ port = 8080 }}")
+    })
+}
+
+/// `command` without the environment variables that count as unset at the moment.
 pub(crate) fn without_empty_variables(command: Command) -> Command {
-    without(command, &|variable| std::env::var_os(variable).is_some_and(|value| value.is_empty()))
+    without(command, &|variable| {
+        std::env::var_os(variable)
+            .is_some_and(|value| is_ignored(&variable.to_string_lossy(), &value.to_string_lossy()))
+    })
 }
 
 /// `command` without any variable, so that the user's settings don't change a unit test.
@@ -67,24 +86,25 @@ pub(super) fn misspelt(root: &Command, args: &[OsString]) -> Option<String> {
     })
 }
 
-/// Like [`near_miss`], if the value suits that setting too. A script's `GMS_BIN=/usr/bin/gms` is no `GMS_BIND`.
-pub(super) fn misspelling(command: &Command, name: &str, value: &str) -> Option<String> {
+/// Says which setting a variable that is none looks like.
+pub(crate) fn misspelling(command: &Command, name: &str, value: &str) -> Option<String> {
     let meant = meant(command, name)?;
     let arg = setting(command, meant)?;
-    // To lose a schedule is worse than to refuse a stranger.
+    // The value must suit the setting, so a script's `GMS_BIN=/usr/bin/gms` is no `GMS_BIND`. But to lose a
+    // schedule is worse than to refuse a stranger.
     let is_meant = meant == "GMS_SCHEDULE" || super::lone_flag::check(arg, &[value.into()]).is_ok();
-    near_miss(command, name).filter(|_| is_meant)
+    let name = gms_text::escape(name);
+    is_meant.then(|| {
+        format!(
+            "{name} is no setting: did you mean {meant}? If it is your own, hide it from gms with env -u {name}, \
+             and set it in the job's command"
+        )
+    })
 }
 
 fn setting<'a>(command: &'a Command, variable: &str) -> Option<&'a clap::Arg> {
     let own = command.get_arguments().find(|arg| arg.get_env().is_some_and(|it| it == variable));
     own.or_else(|| command.get_subcommands().find_map(|sub| setting(sub, variable)))
-}
-
-/// Says which setting a variable that is none looks like.
-pub(crate) fn near_miss(command: &Command, name: &str) -> Option<String> {
-    let meant = meant(command, name)?;
-    Some(format!("{} is no setting: did you mean {meant}? Rename or unset it", gms_text::escape(name)))
 }
 
 fn meant<'a>(command: &'a Command, name: &str) -> Option<&'a str> {

@@ -111,6 +111,9 @@ impl Cli {
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
+        if matches!(cli.command, Command::Run(_)) {
+            warnings.extend(environment::doubt());
+        }
         let member = cli.command.member_mut().map(|run| &*run);
         warnings.extend(member.into_iter().flat_map(settings::without_effect));
         let logs_json = member.is_some_and(|run| run.outside.log_format == LogFormat::Json);

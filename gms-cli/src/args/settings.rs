@@ -136,7 +136,9 @@ impl Settings {
         {
             return Err(Failure::usage(format!("{}: {why}", last[name].file.display())));
         }
-        for package::Variable { name, value, file } in last.into_values().filter(|it| !it.value.is_empty()) {
+        let settings_only =
+            last.into_values().filter(|it| !super::environment::is_ignored(&it.name, &it.value));
+        for package::Variable { name, value, file } in settings_only {
             let at = |wrong: &str| format!("{}: {}", file.display(), excerpt(wrong));
             let is_named = |arg: &&Arg| arg.get_env().is_some_and(|it| *it == *name);
             let Some(arg) = known(&all).find(is_named) else {
@@ -191,7 +193,7 @@ impl Settings {
             if let Some(kind) = wrong_kind(arg, &value) {
                 return Err((line, format!("{key} is {kind}: write one text in quotes")));
             }
-            if settings.values.insert(flag.clone(), values).is_some() {
+            if settings.values.insert(flag.clone(), values.clone()).is_some_and(|earlier| earlier != values) {
                 return Err((line, format!("{key} and {flag} are the same setting: remove one")));
             }
         }

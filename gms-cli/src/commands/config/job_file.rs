@@ -11,7 +11,7 @@ use gms_text::{decode, excerpt};
 
 use crate::args::{self, conflicts, environment, lone_flag};
 use crate::daemon::outside;
-use crate::environment_file::assignments;
+use crate::environment_file::{Assignment, assignments};
 use crate::exit::Failure;
 use crate::output;
 use crate::schedule::Expression;
@@ -35,8 +35,11 @@ pub(super) fn is_one(bytes: &[u8]) -> bool {
 pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let (root, mut mistakes, mut set) = (args::command(), Vec::new(), BTreeMap::new());
     let at = |line, text: &str| format!("{}, line {line}: {}", file.display(), excerpt(text));
-    for (line, name, value) in assignments(bytes) {
-        let mistake = value.as_ref().map_or_else(|why| Some((*why).into()), |it| mistake(&root, &name, it));
+    for Assignment { line, name, value, misreading } in assignments(bytes) {
+        let mistake = match (&value, &misreading) {
+            (Err(why), _) | (Ok(_), Some(why)) => Some((*why).into()),
+            (Ok(value), None) => mistake(&root, &name, value),
+        };
         mistakes.extend(mistake.map(|mistake| at(line, &mistake)));
         set.insert(name, (line, value.unwrap_or_default()));
     }
@@ -86,13 +89,13 @@ fn mistake(root: &clap::Command, name: &str, value: &str) -> Option<String> {
         return Some(format!("{name}: {why}"));
     }
     let Some(arg) = setting(root, name) else {
-        return environment::near_miss(root, name);
+        return environment::misspelling(root, name, value);
     };
     match value {
         "" if name == SCHEDULE => Some(
             "GMS_SCHEDULE is empty, so the job would run without pause: set it, or remove the line".into(),
         ),
-        "" => None,
+        _ if environment::is_ignored(name, value) => None,
         _ => lone_flag::check(arg, &[value.into()]).err().map(|wrong| format!("{name}: {wrong}")),
     }
 }
@@ -131,6 +134,55 @@ mod tests {
         ] {
             let said = check(Path::new("f"), &[above, b"\nGMS_SCHEDULE='0 3 * * *'\n"].concat()).unwrap_err();
             assert!(said.sentence.contains(mistake), "{said}");
+        }
+    }
+
+    #[test]
+    fn what_a_shell_would_read_differently_is_refused() {
+        for (line, mistake) in [
+            ("COMMAND='backup --all' # nightly", "its own line"),
+            ("COMMAND= # later", "its own line"),
+            ("FLAGS=\"--serving --tag service=web\"\t# the pool", "its own line"),
+            ("FLAGS=--serving # all", "its own line"),
+            ("DIR=/srv # the data", "its own line"),
+            ("DIR='' # none", "its own line"),
+            ("COMMAND='/opt/my tool' --all", "one pair"),
+            ("COMMAND='backup' '--all'", "one pair"),
+            ("COMMAND='backup' GMS_SCHEDULE=@daily", "one pair"),
+            ("COMMAND='backup' \\\n'--all'", "one pair"),
+            (r"COMMAND='echo it'\''s'", "one pair"),
+            ("COMMAND='backup\nDIR=/srv", "one pair"),
+            ("PATH=$PATH:/opt/bin", "expands neither"),
+            ("DIR=\"${HOME}/x\"", "expands neither"),
+            ("DAY=$(date)", "expands neither"),
+            ("DIR=~/x", "expands neither"),
+        ] {
+            let said = check(Path::new("f"), line.as_bytes()).unwrap_err().sentence;
+            assert!(said.starts_with("f, line 1: ") && said.contains(mistake), "{line}: {said}");
+        }
+    }
+
+    #[test]
+    fn what_works_as_meant_is_correct() {
+        for line in [
+            "COMMAND=backup --all # nightly",
+            "COMMAND='backup --all # nightly'  ",
+            "COMMAND=\"backup $DIR\"",
+            "COMMAND=\"$HOME\"/bin/backup \"a b\"",
+            "COMMAND='backup' \\\n  --all",
+            r#"COMMAND='echo "it'"'"'s"'"#,
+            "FLAGS=--tag zone=$ZONE",
+            "GMS_HEALTH_CMD=test -d $HOME",
+            "URL=https://example.org/#top",
+            "COLOR=#fff",
+            "TEXT='$HOME # ~/'",
+            "TEXT=\"\\$HOME\"",
+            "HASH=$2y$10$Abc",
+            "OPTIONS=-Da=\"b c\" -x",
+            "GMS_SERVICE=web",
+            "GMS_BIN=/usr/bin/gms",
+        ] {
+            check(Path::new("f"), line.as_bytes()).unwrap_or_else(|why| panic!("{line}: {why}"));
         }
     }
 

@@ -20,6 +20,7 @@ fn deliberate_settings_get_no_warning() {
         "tag = ['a=x y', 'a=x y']\nhistory_file = './off'",
         "trust_dns = 'off'\njoin_timeout = 'never'\nhang_timeout = 'OFF'",
         "trust_dns = false",
+        "member_timeout = '2s'\nmember-timeout = '2s'",
         "timeout = '2s'\nname = ['a']",
     ] {
         folder.write("gms.toml", text);

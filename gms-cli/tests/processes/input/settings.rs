@@ -65,9 +65,42 @@ fn a_schedule_that_would_run_at_other_times_is_refused() {
         check(&mut folder.command("config check job.conf"));
     }
     folder.says("lead x --time-zone UTC -- true", 2, "--time-zone has no effect");
+    folder.write("gms.toml", "schedule = 'CRON_TZ=Etc/GMT @daily'");
+    folder.says("lead x --time-zone UTC -- true", 2, accepted);
     // India's hours begin at half past.
     folder.write("gms.toml", "");
     says(folder.command("lead x --schedule @hourly -- true").env("TZ", "Asia/Kolkata"), 2, "set --time-zone");
+}
+
+#[test]
+fn a_zone_that_moves_no_time_is_accepted() {
+    let folder = Folder::new();
+    for (schedule, zone) in [
+        ("@daily", "GMT0"),
+        ("@daily", "utc"),
+        ("@daily", ":/usr/share/zoneinfo/Etc/UTC"),
+        ("0 */1 * * *", "Europe/Berlin"),
+        ("0 0-23 */1 * *", "Europe/Berlin"),
+        ("*/10 * * * *", "Asia/Kolkata"),
+        ("0,15,30,45 * * * *", "No/Where"),
+    ] {
+        folder.write("job.conf", format!("COMMAND=true\nGMS_SCHEDULE='{schedule}'\nTZ={zone}"));
+        folder.says("config check job.conf", 0, "is correct");
+    }
+    // In winter, London has the times of UTC.
+    folder.write("job.conf", "COMMAND=true\nGMS_SCHEDULE=@daily\nTZ=Europe/London");
+    folder.says("config check job.conf", 2, "set --time-zone");
+}
+
+#[test]
+fn a_comment_that_systemd_would_keep_is_refused() {
+    let folder = Folder::new();
+    folder.write("job.conf", "COMMAND='backup --all' # nightly\n");
+    folder.says(
+        "config check job.conf",
+        2,
+        "line 1: systemd makes the # and what follows a part of the value",
+    );
 }
 
 #[test]
@@ -159,6 +192,16 @@ fn a_misspelt_variable_is_refused() {
         words("GMS_ROLE GMS_TOKEN GMS_MEMBER_TIMEOUT_MS GMS_ATTEMPT GMS_SCHEDULED_AT GMS_EVENT GMS_CHECK");
     assert_eq!(warnings(&given_to_programs) + &warnings(&["GMS_PORT", "GMS_HTTP_PORT", "GMS_VERIFIERS"]), "");
     says(folder.command("config init").env("GMS_BIN", "/usr/bin/gms"), 0, "");
+}
+
+#[test]
+fn a_script_keeps_its_own_service_variable() {
+    let folder = Folder::new();
+    let member = Member::spawn("a", folder.command(RUN).env("GMS_SERVICE", "web"));
+    member.wait_log("GMS_SERVICE defines no service");
+    let lead =
+        "lead x --alone --bind 127.0.0.1:0 --http off --member-timeout 1s --exit -- printenv GMS_SERVICE";
+    says(folder.command(lead).env("GMS_SERVICE", "my-shop"), 0, "my-shop\n");
 }
 
 #[test]
