@@ -220,6 +220,8 @@ faults! {
     FailedNoticeIsDropped,
     /// sc-10: the owner of a paused job starts no manual run.
     PauseHoldsManualRuns,
+    /// sc-10: a run's result undoes an acknowledgement of the runs that were missed before it.
+    ResultsRenewAlarms,
     /// sc-2: a worker does not send a lost result again.
     ResultsAreSentOnce,
     /// sc-5: each turn starts the schedule afresh.

@@ -113,6 +113,16 @@ pub(crate) fn paused_while_due(seed: u64) -> Scenario {
     while_due(seed, faults)
 }
 
+/// No worker runs at 18 s and 28 s. The late run of the second time hangs from about 30 s to 50 s.
+pub(crate) fn acknowledged_during_run(seed: u64) -> Scenario {
+    let faults = "{ at = '10s', do = 'stop-worker', hosts = '0-2' },
+        { at = '29s', do = 'job', hosts = '0-2', every = '10s', hangs = 1 },
+        { at = '30s', do = 'start-worker', hosts = '0-2' },
+        { at = '35s', do = 'roles', host = 1, command = 'ack' },
+        { at = '36s', do = 'roles', host = 1, command = 'pause' }";
+    Scenario { run_for: seconds(55), ..crontab(seed, "every = '10s'", faults) }
+}
+
 /// Host 2 can't reach the coordinator, so its command lands after a later one of host 0.
 fn overtaken(seed: u64, first: &str, second: &str) -> Scenario {
     let faults = format!(
@@ -167,6 +177,15 @@ pub(crate) fn unnamed_line_is_edited(seed: u64) -> Scenario {
 fn a_late_command_undoes_no_later_one() {
     for progress in ends(resume_comes_late) {
         assert_eq!((progress.paused_ms.is_some(), progress.finished), (true, 0));
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-10
+fn an_acknowledgement_outlasts_the_open_run() {
+    for progress in ends(acknowledged_during_run) {
+        let (last, _) = progress.last.unwrap();
+        assert_eq!((last.missed, progress.running, progress.open_miss()), (1, None, None));
     }
 }
 

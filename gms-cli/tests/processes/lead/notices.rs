@@ -108,3 +108,18 @@ fn skip_a_time(host: &Host, lead: &dyn Fn(&str) -> String) -> (Timestamp, Guard)
     assert_eq!(journal(host, "skipped")["scheduled_at"], due.to_string());
     (due, second)
 }
+
+//= docs/protocol.md#sc-10
+#[test]
+fn an_acknowledgement_outlasts_the_open_run() {
+    let host = Host::start();
+    // The first run displaces a time, and the second waits.
+    host.write("job", format!("if test -e ran; then {WORK}; else touch ran; sleep 2.2; fi"));
+    let _job = host.spawn("gms lead x --at $GMS_AT --schedule '@every 1s' -- sh job");
+    host.program(0);
+    host.expect("gms jobs pause x", 0, "");
+    host.expect("gms status", 1, "gms jobs ack x");
+    host.expect("gms jobs ack x && rm go", 0, "");
+    wait_progress(&host, "the run has ended", |it| it["running"].is_null());
+    host.expect("gms status", 0, "healthy");
+}

@@ -173,7 +173,7 @@ pub enum Order {
     /// Ends a pause, and skips the runs that fell into it. If the job is not paused, but a wrong
     /// clock has marked future runs as done, this reopens them, so those runs repeat.
     Resume,
-    /// The last failure and the gap need no attention any more.
+    /// The last failure, the missed runs and the gap need no attention any more.
     Acknowledge,
     /// Ends the open run without a further attempt. Its owner sees that in
     /// [`Progress::is_stopping`].
@@ -265,9 +265,21 @@ pub struct Progress {
     /// operator has acknowledged it.
     #[serde(skip)]
     pub passed_ms: Option<u64>,
+    /// What an operator has acknowledged of the newest run while it was open.
+    #[serde(skip)]
+    pub(crate) accepted: Option<Accepted>,
     /// How many notices there have been.
     #[serde(skip)]
     pub(crate) notices_made: u32,
+}
+
+/// An acknowledgement of a run that had no outcome yet. It covers the slots that were missed before it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Accepted {
+    /// The run's slot.
+    pub(crate) slot_ms: u64,
+    /// Whether an operator had stopped the run by then.
+    pub(crate) covers_stop: bool,
 }
 
 /// A span of scheduled times whose results were lost with an earlier cluster. They may have run, so

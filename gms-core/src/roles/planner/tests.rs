@@ -138,6 +138,40 @@ fn a_pause_leaves_its_times_out_and_lets_manual_runs_through() {
 }
 
 #[test]
+//= docs/protocol.md#sc-10
+fn an_acknowledgement_covers_only_what_was_known() {
+    let (mut planner, mut progress) = (Planner::new(Token(1), 3), fresh());
+    ran(&mut planner, &mut progress, 20, Outcome::Exited(1));
+    order(&mut progress, Order::Acknowledge, 21);
+    assert_eq!(agreed(&mut planner, &mut progress, 40), run(40, 1, 1, 1));
+    assert_eq!((progress.has_failed(), progress.open_miss()), (false, progress.running));
+    order(&mut progress, Order::Acknowledge, 41);
+    assert_eq!(progress.open_miss(), None);
+    for outcome in [Outcome::Exited(0), Outcome::Exited(1)] {
+        let mut ended = progress;
+        take(&mut ended, planner.finish(outcome).unwrap());
+        assert_eq!((ended.has_failed(), ended.open_miss()), (outcome != Outcome::Exited(0), None));
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-10
+fn an_acknowledged_stop_raises_no_alarm() {
+    let stop = Order::Stop { slot_ms: 20 };
+    for (orders, outcome, has_failed) in [
+        ([stop, Order::Acknowledge], Outcome::Cancelled, false),
+        ([stop, Order::Acknowledge], Outcome::Exited(1), true),
+        ([Order::Acknowledge, stop], Outcome::Cancelled, true),
+    ] {
+        let (mut planner, mut progress) = (Planner::new(Token(1), 3), fresh());
+        agreed(&mut planner, &mut progress, 20);
+        orders.into_iter().for_each(|each| order(&mut progress, each, 21));
+        take(&mut progress, planner.finish(outcome).unwrap());
+        assert_eq!(progress.has_failed(), has_failed, "{orders:?} {outcome:?}");
+    }
+}
+
+#[test]
 //= docs/protocol.md#sc-15
 fn a_notice_counts_all_times_of_its_span() {
     let (mut resumed, mut restored) = (fresh(), fresh());

@@ -18,7 +18,7 @@ mod layout;
 use crate::model::roles::candidacy::{Candidacy, JobFindings, Report};
 use crate::model::roles::crontab::{CrontabEdit, CrontabReport, FLAWED_MAX, HOSTS_MAX};
 use crate::model::roles::job::{
-    Cause, Entry, Gap, JobRecord, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, Run,
+    Accepted, Cause, Entry, Gap, JobRecord, JobUpdate, Notice, OrderStamps, Outcome, Progress, Retry, Run,
 };
 use crate::wire::decode::{read_large_value, read_value, value_bytes};
 use crate::wire::fields::{fields, value_of, write_field};
@@ -49,6 +49,8 @@ const OTHERS_FINISHED: u8 = 21;
 const ORDER_STAMPS: u8 = 22;
 /// An older proposer leaves it out of new jobs, so that none of them counts as an edit.
 const GENERATION: u8 = 23;
+/// It names its run, because an older proposer keeps it through later runs.
+const ACCEPTED: u8 = 24;
 
 // Snapshots of 0.1.4 record crontabs in these three.
 const ORIGIN: u8 = 30;
@@ -113,7 +115,8 @@ fn split_progress(bytes: &mut Vec<u8>, progress: Progress) -> layout::Progress {
         succeeded_ms,
         notices,
         notices_made,
-        // These two come later, in `job_record_bytes`.
+        // These come later, in `job_record_bytes`.
+        accepted: _,
         passed_ms: _,
         stop_ms: _,
     } = progress;
@@ -181,6 +184,8 @@ pub(in crate::wire) fn job_record_bytes(record: &JobRecord) -> Vec<u8> {
     let has_stamps = orders != OrderStamps::default();
     write_field(bytes, ORDER_STAMPS, has_stamps.then_some((orders.newest, orders.dropped)));
     write_field(bytes, GENERATION, generation);
+    let accepted = progress.and_then(|it| it.accepted);
+    write_field(bytes, ACCEPTED, accepted.map(|Accepted { slot_ms, covers_stop }| (slot_ms, covers_stop)));
     bytes.extend(unknown);
     // The base encoding lacks that cause.
     let cause = if was_spread { Some(Cause::Released) } else { cause };
@@ -209,7 +214,7 @@ fn read_job_record_fields(record: &mut JobRecord, bytes: &[u8]) {
             }
             (GENERATION, _) => record.generation = value_of(field),
             (RAN_ON, _) => record.ran_on = value_of(field),
-            (REVISION..=LAST | PASSED | NOTICE_SPANS, Some(progress)) => {
+            (REVISION..=LAST | PASSED | NOTICE_SPANS | ACCEPTED, Some(progress)) => {
                 read_progress_field(progress, tag, field);
             }
             (ends::STOP..=ends::TOOK, Some(progress)) => drop(ends::read_progress(progress, tag, field)),
@@ -277,6 +282,10 @@ fn read_progress_field(it: &mut Progress, tag: u8, field: &[u8]) -> Option<()> {
                 .map(|(run, outcome, more)| (with_details(layout::Run::into_model(run), more), outcome))
         }
         PASSED => it.passed_ms = value_of(field),
+        ACCEPTED => {
+            let (slot_ms, covers_stop) = value_of(field)?;
+            it.accepted = Some(Accepted { slot_ms, covers_stop });
+        }
         RETRY => it.retry = value_of(field),
         SUCCEEDED => it.succeeded_ms = value_of(field),
         NOTICES => {

@@ -248,9 +248,9 @@ impl JobDiff<'_> {
             (begins(|it| it.paused_ms.is_none()), Kind::Resumed, "an operator resumed"),
             (begins(|it| it.requested_ms.is_some()), Kind::Requested, "an operator asked for a run of"),
             (
-                // The flag may still be set from before a gap. A second acknowledgement then shows
-                // only in that it clears the gap.
-                begins(|it| it.is_acknowledged && it.gap.is_none()),
+                // The flag may still be set from before a gap or a missed run. A second acknowledgement
+                // then shows only in that it clears those.
+                begins(|it| it.is_acknowledged && it.gap.is_none() && it.open_miss().is_none()),
                 Kind::Acknowledged,
                 "an operator acknowledged the failure of",
             ),

@@ -314,7 +314,7 @@ impl Problems {
                 why,
                 &next,
             ));
-        } else if let Some(run) = newest.filter(|run| run.missed > 0 && !progress.is_acknowledged) {
+        } else if let Some(run) = progress.open_miss() {
             list.push(investigate("runs_missed", &words::missed(name, run), why, &accept));
         }
     }

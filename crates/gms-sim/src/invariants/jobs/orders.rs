@@ -4,12 +4,13 @@
 //! - After a resume, the job is not paused until an operator pauses it again.
 //! - After a request for a manual run, a run starts in time, unless a fault intervenes.
 //! - After a stop, the stopped run gets no further attempt.
+//! - After an acknowledgement, the alarm for missed runs does not return.
 //!
 //! An unconfirmed order may or may not take effect, but never after a later one is confirmed. The rules
 //! are sc-10, sc-18 and sc-23 in `docs/protocol.md`.
 
 use gms_core::Timestamp;
-use gms_core::roles::{Order, Run};
+use gms_core::roles::{Order, Progress, Run};
 
 use crate::jobs::Record;
 
@@ -116,11 +117,20 @@ impl Rule for OrdersHold {
             "a confirmed resume is undone"
         } else if is_same && self.has_late_request(&case, new) {
             "a request for a run has landed after a later order"
+        } else if is_same && case.history.seen.is_some_and(|old| renews_alarm(&old.progress, &new.progress)) {
+            "an acknowledged alarm has returned"
         } else {
             return Ok(());
         };
         Err(format!("{fault}: {:?}", new.progress))
     }
+}
+
+/// Whether `new` reports missed runs that `old` knew of, and did not report.
+fn renews_alarm(old: &Progress, new: &Progress) -> bool {
+    let known = old.running.or_else(|| Some(old.last?.0));
+    let is_known = |run: Run| known.is_some_and(|it| it.slot_ms == run.slot_ms);
+    old.open_miss().is_none() && new.open_miss().is_some_and(is_known)
 }
 
 impl OrdersHold {

@@ -236,6 +236,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[LateSlotsStart], of!(workers_return_late), 2, "started too late"),
     case(&[FailedNoticeIsDropped], of!(always_fails), 2, "no hook has reported"),
     case(&[PauseHoldsManualRuns], of!(run_during_pause), 2, "never started"),
+    case(&[ResultsRenewAlarms], of!(acknowledged_during_run), 2, "an acknowledged alarm has returned"),
     case(&[ResultsAreSentOnce], of!(entries_get_lost), 4, "runs follow their job's options"),
     case(&[OrdersDontWaitForDisks], of!(power_cut_after_pause), 16, "a confirmed pause is lost"),
     case(&[AlarmsWaitForRun], of!(run_hangs), 2, "reported Missed"),

@@ -114,6 +114,7 @@ fn rows() -> Vec<Example> {
         succeeded_ms: Some(13),
         notices: [Some(Notice::new(14, 15, 16, Outcome::Interrupted, 17)), None, None, None],
         passed_ms: None,
+        accepted: None,
         notices_made: 18,
     };
     let job_record = JobRecord {

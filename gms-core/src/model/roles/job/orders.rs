@@ -42,7 +42,7 @@ impl JobRecord {
             Order::Run => progress.requested_ms.is_some(),
             Order::Pause => progress.paused_ms.is_some() && self.hold() != Hold::Held,
             Order::Resume => progress.paused_ms.is_none(),
-            Order::Acknowledge => !progress.has_failed() && progress.passed_ms.is_none(),
+            Order::Acknowledge => progress.is_all_acknowledged(),
             Order::Stop { slot_ms } => {
                 progress.is_stopping() || progress.running.is_none_or(|run| run.slot_ms != slot_ms)
             }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crate::model::token::Token;
 
-use super::{Entry, EntryAction, Gap, Notice, Order, Outcome, Progress, Run};
+use super::{Accepted, Entry, EntryAction, Gap, Notice, Order, Outcome, Progress, Run};
 
 impl Progress {
     /// Returns the newest run that has an outcome, even from before a gap or a pause.
@@ -28,6 +28,27 @@ impl Progress {
     pub fn has_failed(&self) -> bool {
         let is_bad = self.last_result().is_some_and(|(_, outcome)| outcome != Outcome::Exited(0));
         self.gap.is_some() || is_bad && !self.is_acknowledged
+    }
+
+    /// Returns the newest run if slots were missed just before it, unless an operator has acknowledged
+    /// that.
+    //= docs/protocol.md#sc-10
+    pub fn open_miss(&self) -> Option<Run> {
+        let run = self.running.or_else(|| Some(self.last?.0))?;
+        // The flag belongs to the last result, so it says nothing about an open run.
+        let is_accepted_since = self.running.is_none() && self.is_acknowledged;
+        let was_accepted_while_open = self.accepted.is_some_and(|it| it.slot_ms == run.slot_ms);
+        (run.missed > 0 && !is_accepted_since && !was_accepted_while_open).then_some(run)
+    }
+
+    /// Whether an acknowledgement would silence no alarm.
+    pub(super) fn is_all_acknowledged(&self) -> bool {
+        let has_alarm = self.has_failed() || self.passed_ms.is_some() || self.open_miss().is_some();
+        !has_alarm && (!self.is_stopping() || self.is_stop_accepted())
+    }
+
+    fn is_stop_accepted(&self) -> bool {
+        self.accepted.is_some_and(|it| it.covers_stop && Some(it.slot_ms) == self.stop_ms)
     }
 
     /// The time up to which no further slot can start.
@@ -187,7 +208,10 @@ impl Progress {
 
     fn start_run(&mut self, run: Run) {
         self.give_up_run();
-        (self.running, self.requested_ms, self.passed_ms) = (Some(Run { attempt: 1, ..run }), None, None);
+        self.running = Some(Run { attempt: 1, ..run });
+        self.requested_ms = None;
+        self.passed_ms = None;
+        self.accepted = None;
     }
 
     fn miss(&mut self, slot_ms: u64, count: u32) {
@@ -205,9 +229,13 @@ impl Progress {
     fn close(&mut self, outcome: Outcome) {
         let is_cancelled = self.is_stopping() && outcome == Outcome::Interrupted;
         let outcome = if is_cancelled { Outcome::Cancelled } else { outcome };
+        let was_stop_accepted = self.is_stop_accepted();
         self.stop_ms = None;
         let Some(run) = self.running.take() else { return };
         self.set_result(run, outcome);
+        // Any other outcome is news to the operator who has acknowledged the stop.
+        self.is_acknowledged = was_stop_accepted && outcome == Outcome::Cancelled;
+        planted!(ResultsRenewAlarms => self.accepted = None);
         let is_cut_short = matches!(outcome, Outcome::Interrupted | Outcome::Cancelled);
         let count = if is_cut_short { &mut self.interrupted } else { &mut self.finished };
         *count = count.saturating_add((!run.is_manual).into());
@@ -330,11 +358,21 @@ impl Progress {
             Order::Run => self.requested_ms = self.requested_ms.or(Some(now_ms)),
             Order::Stop { slot_ms } => self.stop(slot_ms, revision, turn),
             Order::Pause => self.paused_ms = self.paused_ms.or(Some(now_ms)),
-            Order::Acknowledge => (self.is_acknowledged, self.gap, self.passed_ms) = (true, None, None),
+            Order::Acknowledge => self.acknowledge(),
             Order::Resume => self.resume((revision, now_ms), turn, t),
         }
         if *self != before {
             self.revision = revision;
+        }
+    }
+
+    fn acknowledge(&mut self) {
+        self.is_acknowledged = true;
+        self.gap = None;
+        self.passed_ms = None;
+        // The open run's result will reset the flag, so note what is known of that run already.
+        if let Some(run) = self.running {
+            self.accepted = Some(Accepted { slot_ms: run.slot_ms, covers_stop: self.is_stopping() });
         }
     }
 
