@@ -218,6 +218,8 @@ faults! {
     LateSlotsStart,
     /// sc-11: a notification counts as delivered although its hook has failed.
     FailedNoticeIsDropped,
+    /// sc-11: an owner without a hook drops the notices.
+    HooklessOwnersDropNotices,
     /// sc-10: the owner of a paused job starts no manual run.
     PauseHoldsManualRuns,
     /// sc-10: a run's result undoes an acknowledgement of the runs that were missed before it.

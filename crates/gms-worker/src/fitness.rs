@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::context::Context;
 use super::io::Event;
-use super::spec::JobSpec;
+use super::spec::{JobKind, JobSpec};
 use gms_core::Timestamp;
 use gms_core::roles::{CrontabReport, JobFindings, Report, Trouble, Unfit};
 use litemap::LiteMap;
@@ -34,7 +34,7 @@ pub(super) struct Fitness {
     pub(super) unhealthy: Option<String>,
     /// A text to report if there is no other trouble. An `Err` also counts as failing.
     pub(super) detail: Option<Result<String, String>>,
-    /// The job's user or the crontab's version. A report adds the troubles.
+    /// The job's user and hook, or the crontab's version. A report adds the troubles.
     pub(super) findings: JobFindings,
     pub(super) crontab: Option<Arc<CrontabReport>>,
     pub(super) is_suspended: bool,
@@ -64,7 +64,9 @@ impl JobSpec {
 impl Fitness {
     pub(super) fn new(spec: &JobSpec) -> Self {
         let unhealthy = spec.has_health_check.then(|| "the first health check has not finished".into());
-        Self { unhealthy, crontab: spec.crontab.clone(), ..Self::default() }
+        let mut findings = JobFindings::default();
+        findings.has_hook = matches!(&spec.kind, JobKind::Scheduled(schedule) if schedule.has_notices);
+        Self { unhealthy, findings, crontab: spec.crontab.clone(), ..Self::default() }
     }
 
     pub(super) const fn is_unfit(&self) -> bool {

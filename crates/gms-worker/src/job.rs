@@ -17,6 +17,7 @@ use super::program::{AfterTurn, Program, TIMED_OUT};
 use super::scheduler::{Parts, Scheduler};
 use super::spec::{JobKind, JobSpec};
 use gms_core::Timestamp;
+use gms_core::roles::Trouble;
 
 #[derive(Debug)]
 pub(super) struct WorkerJob {
@@ -107,6 +108,7 @@ impl WorkerJob {
                 self.program = Program::Idle;
             }
             JobInput::Notified(result) => {
+                self.fitness.set_trouble(Trouble::Notice, result.as_ref().err().map(String::as_str));
                 if let Some(scheduler) = &mut self.scheduler {
                     scheduler.notified(cx, result);
                 }

@@ -23,6 +23,9 @@ use crate::model::token::Token;
 const MISSED_MAX: u32 = 10_000;
 /// The delay between retries doubles until it is this long.
 const DELAY_MAX_MS: u64 = 60 * 60 * 1_000;
+/// A notice waits for a host with a hook until a run succeeds this much later. The limit keeps a hook
+/// that is added one day from reporting the failures of long ago.
+const NOTICE_WAITS_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Decides what the owner of a scheduled role does next. Make one for each turn.
 ///
@@ -266,12 +269,22 @@ impl Planner {
     }
 
     fn entry_for(&self, action: EntryAction) -> Entry {
-        // An owner that delivers no notices confirms them all, which empties the queue.
-        let newest =
-            self.progress.notices.iter().flatten().next_back().map_or_default(|notice| notice.number);
-        let noticed = self.noticed.unwrap_or(newest).min(newest);
+        let settled = self.progress.notices.iter().flatten().take_while(|notice| self.is_settled(notice));
+        let noticed = settled.last().map_or_default(|notice| notice.number);
         let took_ms = if action.is_result() { self.took_ms } else { None };
         Entry { noticed, took_ms, ..Entry::new(self.turn, self.progress.version, action) }
+    }
+
+    /// Whether the cluster may drop this notice.
+    //= docs/protocol.md#sc-11
+    fn is_settled(&self, notice: &Notice) -> bool {
+        if let Some(noticed) = self.noticed {
+            return notice.number <= noticed;
+        }
+        planted!(HooklessOwnersDropNotices => return true);
+        // This owner has no hook, but another host may have one.
+        let outdated_ms = notice.until_ms.unwrap_or(notice.slot_ms).saturating_add(NOTICE_WAITS_MS);
+        self.progress.succeeded_ms.is_some_and(|ms| ms > outdated_ms)
     }
 
     /// Picks the next action: a due slot, a retry, a manual run, or else an announcement of the

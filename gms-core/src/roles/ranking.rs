@@ -55,6 +55,8 @@ pub(super) struct Ranking<'a> {
     /// Whether the view has room to store that schedule.
     has_room: bool,
     wrong_clocks: Vec<MemberId>,
+    /// The members that may take the job to deliver its notices. Empty unless one waits.
+    notifiers: Vec<MemberId>,
 }
 
 impl<'a> Ranking<'a> {
@@ -74,10 +76,13 @@ impl<'a> Ranking<'a> {
     ) -> Self {
         let (mut candidates, mut drained, mut wrong_clocks) = (Vec::new(), Vec::new(), Vec::new());
         let remembered = view.job_record(role).map(|job_record| &job_record.schedule);
+        let has_notice = view.has_waiting_notice(role);
+        let mut notifiers = Vec::new();
         for (record, index) in records.filter_map(|m| Some((m, m.job_index(role)?))) {
             candidates.extend(requests.of(&record.id).candidates(index).iter().map(|it| (record.id, it)));
             drained.extend(record.drains.then_some(record.id));
             wrong_clocks.extend(record.clock_error_ms().map(|_| record.id));
+            notifiers.extend((has_notice && !record.is_damped()).then_some(record.id));
         }
         let owner = view.role(role).and_then(RoleRow::member);
         let is_counted = remembered.is_some_and(Option::is_some);
@@ -105,7 +110,7 @@ impl<'a> Ranking<'a> {
         });
         let schedule = leading.and_then(|(_, candidacy)| candidacy.schedule.as_deref());
         let has_room = fits || schedule.is_none();
-        Self { candidates, schedule, has_room, wrong_clocks }
+        Self { candidates, schedule, has_room, wrong_clocks, notifiers }
     }
 
     /// Ranks the candidates of each role in `scope` for which some candidate has options or a report.
@@ -154,13 +159,16 @@ impl<'a> Ranking<'a> {
         let to_beat = incumbent.map_or(Merit { priority: i32::MAX, ..Merit::PLAIN }, |it| self.merit(it));
         let lacks_schedule =
             self.schedule.is_some() && incumbent.is_some_and(|(_, candidacy)| candidacy.schedule.is_none());
+        let lacks_hook = incumbent.is_some_and(|(_, candidacy)| !candidacy.report.findings.has_hook);
         self.eligible().filter_map(move |candidate| {
             let ((id, candidacy), merit) = (candidate, self.merit(candidate));
             let has_better_host = !candidacy.report.failing
                 && (merit.has_program, merit.has_right_clock)
                     > (to_beat.has_program, to_beat.has_right_clock);
-            (lacks_schedule || has_better_host || candidacy.preempts && merit > to_beat)
-                .then_some((*id, merit))
+            //= docs/protocol.md#sc-11
+            let must_notify = lacks_hook && candidacy.has_working_hook() && self.notifiers.contains(id);
+            let preempts = candidacy.preempts && merit > to_beat;
+            (lacks_schedule || has_better_host || must_notify || preempts).then_some((*id, merit))
         })
     }
 
@@ -218,6 +226,12 @@ impl View {
             return Some(ScheduleConflict::Differs { asked, there: ranking.schedule.map(str::to_owned) });
         }
         (!ranking.has_room).then_some(ScheduleConflict::TooMany)
+    }
+
+    /// Whether the job has a failure that no hook has reported.
+    pub(crate) fn has_waiting_notice(&self, role: &str) -> bool {
+        let progress = self.job_record(role).and_then(|job_record| job_record.progress.as_ref());
+        progress.is_some_and(|it| it.notices[0].is_some())
     }
 
     pub(crate) fn schedule_in_force(&self, role: &str) -> Option<String> {

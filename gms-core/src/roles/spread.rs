@@ -12,7 +12,7 @@
 use crate::facts::Facts;
 use crate::member::{Member, MemberId};
 use crate::model::roles::candidacy::Candidacy;
-use crate::model::roles::job::{Cause, JobRecord};
+use crate::model::roles::job::Cause;
 use crate::model::small_map::SmallMap;
 use crate::time::Timestamp;
 use crate::view::Having;
@@ -120,12 +120,7 @@ impl Spread<'_> {
         }
         let owned = count_by_owner(jobs);
         for job in jobs.iter().filter(|job| job.to.is_none()) {
-            let may_move = leaving[&job.owner] < moves_max(owned[&job.owner])
-                && self
-                    .facts
-                    .view
-                    .job_record(job.role)
-                    .is_some_and(|job_record| self.may_move(job_record, now_ms));
+            let may_move = leaving[&job.owner] < moves_max(owned[&job.owner]) && self.may_move(job, now_ms);
             if spreading.is_uneven && !may_move {
                 continue;
             }
@@ -149,8 +144,9 @@ impl Spread<'_> {
         spreading
     }
 
-    /// Whether the job with this state can move now without disturbing a run.
-    fn may_move(&self, job_record: &JobRecord, now_ms: u64) -> bool {
+    /// Whether the job can move now without disturbing a run or a hook.
+    fn may_move(&self, job: &HeldRole<'_>, now_ms: u64) -> bool {
+        let Some(job_record) = self.facts.view.job_record(job.role) else { return false };
         let Some(progress) = &job_record.progress else { return false };
         let t_ms =
             u64::try_from(self.facts.timing().member_timeout.as_millis()).expect("the timeout has a limit");
@@ -161,8 +157,9 @@ impl Spread<'_> {
         };
         // Don't undo an operator's move, or a move away from a host on which the job failed.
         let is_placed = matches!(job_record.cause, Some(Cause::Moved | Cause::Failed | Cause::Unhealthy));
-        let is_idle =
-            progress.running.is_none() && progress.requested_ms.is_none() && progress.notices[0].is_none();
+        let is_notifying = progress.notices[0].is_some()
+            && self.holder(job).is_some_and(|(_, owner)| owner.report.findings.has_hook);
+        let is_idle = progress.running.is_none() && progress.requested_ms.is_none() && !is_notifying;
         is_idle
             && !is_placed
             && now_ms.saturating_sub(job_record.since_ms) >= t_ms * u64::from(STEADY)

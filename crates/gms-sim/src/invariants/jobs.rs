@@ -102,6 +102,7 @@ impl<R: Rule> Observer for EachJob<R> {
         match fault {
             Fault::Job(line) => {
                 let (history, _) = self.jobs.entry(line.job).or_default();
+                history.had_hook |= line.on_failure;
                 history.lacked_hook |= !line.on_failure;
                 history.was_service |= line.every.is_none();
                 history.calm = None;
@@ -146,7 +147,7 @@ impl<R: Rule> EachJob<R> {
         {
             self.next_look = look.now + look.scenario.member_timeout / 4;
             for (job, (history, rule)) in &mut self.jobs {
-                if R::NEEDS_HOOK && history.lacked_hook {
+                if R::NEEDS_HOOK && !history.had_hook {
                     continue;
                 }
                 if let Some(calm) = self.tally.admit(history.follow_calm(look, *job)) {

@@ -158,8 +158,13 @@ impl Day<'_> {
             return;
         }
         let (priority, preempt_after) = (self.site.rng.i32(0..=1), self.one_in(5).then_some(self.t * 2));
-        self.site
-            .push(at, Fault::Job(JobLine { host, priority, preempt_after, ..self.lines[usize::from(job)] }));
+        let mut line = JobLine { host, priority, preempt_after, ..self.lines[usize::from(job)] };
+        // On one day in five, only host 0 has the hooks.
+        if self.site.scenario.seed % 5 == 1 && host > 0 {
+            line.on_failure = false;
+            line.hook_fails = false;
+        }
+        self.site.push(at, Fault::Job(line));
     }
 
     fn install(&mut self) {

@@ -63,6 +63,21 @@ pub(crate) fn always_fails(seed: u64) -> Scenario {
     crontab(seed, &format!("every = '20s', {line}"), "")
 }
 
+/// Only host 0 has the hook. The others have higher priorities, and take the job back when they can.
+pub(crate) fn one_host_has_the_hook(seed: u64) -> Scenario {
+    let hook = "{ at = '0s', do = 'job', host = 0, every = '5s', fails = 0.5, on_failure = true }";
+    crontab(seed, "every = '5s', fails = 0.5, priority = 1, preempt_after = '1s'", hook)
+}
+
+/// The only host with the hook is away while runs fail on the others.
+pub(crate) fn the_hook_is_away(seed: u64) -> Scenario {
+    let faults = "{ at = '0s', do = 'job', host = 0, every = '5s', on_failure = true },
+        { at = '1s', do = 'stop-worker', host = 0 },
+        { at = '20s', do = 'job', hosts = [1, 2], every = '5s' },
+        { at = '30s', do = 'start-worker', host = 0 }";
+    crontab(seed, "every = '5s', fails = 1", faults)
+}
+
 pub(crate) fn workers_return_late(seed: u64) -> Scenario {
     let faults = "{ at = '10s', do = 'stop-worker', hosts = '0-2' }, { at = '30s', do = 'start-worker', hosts = '0-2' }";
     crontab(seed, "every = '20s', start_within = '2s', on_failure = true", faults)
@@ -310,6 +325,27 @@ fn a_failing_job_uses_its_retries_and_empties_its_queue_of_notices() {
         let found = (progress.finished, last.attempt, outcome, progress.notices[0]);
         assert_eq!(found, (2, 3, Outcome::Exited(1), None));
     }
+}
+
+#[test]
+//= docs/protocol.md#sc-11
+fn the_only_hook_hears_of_each_failure() {
+    for progress in [one_host_has_the_hook, the_hook_is_away].into_iter().flat_map(ends) {
+        assert!(progress.finished >= 8 && progress.missed == 0, "{progress:?}");
+    }
+}
+
+#[test]
+//= docs/protocol.md#sc-11
+fn a_broken_hook_wins_no_job_back() {
+    let text = "members = 3\nmember_timeout = '1s'\nfor = '30s'\nfault = [
+        { at = '0s', do = 'job', host = 0, every = '5s', fails = 1, on_failure = true, hook_fails = true },
+        { at = '0s', do = 'job', host = 1, every = '5s' },
+        { at = '0s', do = 'start-worker', host = 0 },
+        { at = '4s', do = 'start-worker', host = 1 }]";
+    let progress = progress(&run(Scenario::from_toml(text).expect("a valid scenario")).world);
+    assert_eq!(progress.last.unwrap().1, Outcome::Exited(0), "{progress:?}");
+    assert!(progress.notices[0].is_some(), "{progress:?}");
 }
 
 #[test]

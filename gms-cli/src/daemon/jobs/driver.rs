@@ -232,8 +232,6 @@ impl Driver {
                 let (member, inputs) = (self.source.member(member_index), self.inputs.clone());
                 handle.notice = Some(self.tasks.spawn(async move {
                     let result = notices::deliver(&job, notice, failed, &member).await;
-                    let _ =
-                        inputs.send(Input::Job(id, JobInput::Trouble(Trouble::Notice, result.clone().err())));
                     let _ = inputs.send(Input::Job(id, JobInput::Notified(result)));
                 }));
             }

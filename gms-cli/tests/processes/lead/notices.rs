@@ -25,6 +25,22 @@ fn retries_move_and_end_in_one_notice() {
     });
 }
 
+//= docs/protocol.md#sc-11
+#[test]
+fn the_only_hook_hears_of_a_failure_elsewhere() {
+    both_ways(|host, lead| {
+        let start = |name, flags: &str| {
+            host.spawn(&format!("{} --schedule @yearly {flags} -- sh -c 'echo {name}; exit 3'", lead(name)))
+        };
+        let _owner = start("b", "--priority 2");
+        wait_progress(host, "it has the job", |it| it["next_ms"].is_number());
+        let _others = [start("c", "--priority 1"), start("d", &format!("--on-failure '{NOTE}'"))];
+        host.member.wait_answer("GET /v1/roles/x", |role| role["job"]["candidates"][2].is_object());
+        host.expect("gms jobs run x --wait", 3, "");
+        host.wait_for("notices", "x 1 exited 3 b\n");
+    });
+}
+
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_notice_outlasts_its_sender() {

@@ -71,10 +71,12 @@ pub struct JobFindings {
     pub user: Option<String>,
     /// For the role that stands for a crontab: a checksum of this host's copy.
     pub crontab_version: Option<u32>,
+    /// Whether the job has a hook here, which reports its failures.
+    pub has_hook: bool,
 }
 
 impl JobFindings {
-    pub(crate) const NONE: Self = Self { troubles: 0, user: None, crontab_version: None };
+    pub(crate) const NONE: Self = Self { troubles: 0, user: None, crontab_version: None, has_hook: false };
 
     /// Whether the host has this trouble.
     pub const fn has(&self, trouble: Trouble) -> bool {
@@ -154,6 +156,16 @@ impl Candidacy {
     //= docs/protocol.md#ro-13
     pub(crate) fn is_eligible(&self, schedule: Option<&str>) -> bool {
         self.report.unfit.is_none() && self.schedule.as_deref() == schedule
+    }
+
+    /// Whether it should get a job whose owner can't deliver the waiting notices.
+    ///
+    /// A full disk may break both the hook and the program. Such a host must not win the job back
+    /// after each of its own failures.
+    //= docs/protocol.md#sc-11
+    pub(crate) const fn has_working_hook(&self) -> bool {
+        let Report { findings, failing, .. } = &self.report;
+        findings.has_hook && !findings.has(Trouble::Notice) && !*failing
     }
 }
 

@@ -107,8 +107,8 @@ pub enum Cause {
     Released,
     /// An operator moved the role.
     Moved,
-    /// A better candidate took over. It has a higher priority, or it has a schedule or a correct
-    /// clock that the owner lacked.
+    /// A better candidate took over. It has a higher priority, or it has a schedule, a correct
+    /// clock or a hook for a waiting notice that the owner lacked.
     Preempted,
     /// The member was drained.
     Drained,

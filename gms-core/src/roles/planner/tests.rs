@@ -249,6 +249,19 @@ fn notices_stay_until_delivered_and_a_full_queue_loses_no_count() {
 }
 
 #[test]
+//= docs/protocol.md#sc-11
+fn without_a_hook_notices_wait_a_day() {
+    let (mut planner, mut progress) = (Planner::new(Token(1), 3), fresh());
+    ran(&mut planner, &mut progress, 20, Outcome::Exited(1));
+    ran(&mut planner, &mut progress, 30, Outcome::Exited(0));
+    for (now, succeeded_ms, waits) in [(40, 20 + NOTICE_WAITS_MS, true), (50, 21 + NOTICE_WAITS_MS, false)] {
+        progress.succeeded_ms = Some(succeeded_ms);
+        ran(&mut planner, &mut progress, now, Outcome::Exited(0));
+        assert_eq!(progress.notices[0].is_some(), waits, "at {now}");
+    }
+}
+
+#[test]
 fn no_further_attempt_starts_later_than_the_first_may() {
     let mut open = fresh();
     assert_eq!(agreed(&mut Planner::new(Token(1), 3), &mut open, 20), run(20, 1, 1, 0));

@@ -13,6 +13,8 @@ const VERSION: &str = "version ";
 const CHECK: &str = "; --check ";
 const IS_WRONG: &str = " is wrong";
 const SEVERAL_FILES: &str = " files, such as ";
+/// The byte that follows the other findings if the job has a hook.
+const HAS_HOOK: u8 = 1;
 
 impl Trouble {
     /// Returns how its detail begins.
@@ -45,11 +47,11 @@ impl JobFindings {
     fn from_words(report: &Report) -> Self {
         let after = |start: &str| report.detail.as_ref()?.strip_prefix(start);
         let mut findings = Self {
-            troubles: 0,
             user: after(RUNS_AS).map(String::from),
             crontab_version: after(VERSION)
                 .filter(|digits| digits.len() == 8)
                 .and_then(|digits| u32::from_str_radix(digits, 16).ok()),
+            ..Self::NONE
         };
         report.trouble().into_iter().for_each(|trouble| findings.add(trouble));
         findings
@@ -58,14 +60,22 @@ impl JobFindings {
     /// Encodes a report's findings, if it has any.
     //= docs/protocol.md#wr-30
     pub fn write(report: &Report) -> Option<Vec<u8>> {
-        let Self { troubles, user, crontab_version } = &report.findings;
-        (report.findings != Self::NONE).then(|| value_bytes(&(troubles, user, crontab_version)))
+        let Self { troubles, user, crontab_version, has_hook } = &report.findings;
+        if report.findings == Self::NONE {
+            return None;
+        }
+        let mut bytes = value_bytes(&(troubles, user, crontab_version));
+        // Release 0.2.0 ignores what follows those three.
+        bytes.extend(has_hook.then_some(HAS_HOOK));
+        Some(bytes)
     }
 
     /// Gives a report that has arrived its findings: those in `bytes`, or else those in its detail.
     pub fn read(report: &mut Report, bytes: Option<&[u8]>) {
         report.findings = match bytes.and_then(read_value) {
-            Some(((troubles, user, crontab_version), _)) => Self { troubles, user, crontab_version },
+            Some(((troubles, user, crontab_version), rest)) => {
+                Self { troubles, user, crontab_version, has_hook: rest.first() == Some(&HAS_HOOK) }
+            }
             None => Self::from_words(report),
         };
     }
@@ -142,6 +152,14 @@ mod tests {
             assert_eq!(JobFindings::write(&trimmed).as_deref(), Some(bytes));
             assert_eq!(arrived(None, Some(bytes)), trimmed);
         }
+    }
+
+    #[test]
+    //= docs/protocol.md#wr-30
+    fn a_hook_follows_the_other_findings() {
+        let report = arrived(None, Some(&[0, 0, 0, 1]));
+        assert!(report.findings.has_hook);
+        assert_eq!(JobFindings::write(&report), Some(vec![0, 0, 0, 1]));
     }
 
     #[test]

@@ -105,7 +105,9 @@ pub(super) fn missed(job: &str, next: Run) -> String {
 pub(super) fn reason(cause: Cause, owner: &str) -> String {
     match cause {
         Cause::Moved => "an operator moved it".into(),
-        Cause::Preempted => format!("a candidate had a higher priority than {owner}, or a schedule"),
+        Cause::Preempted => {
+            format!("a candidate had a higher priority than {owner}, a schedule or an on-failure")
+        }
         Cause::Spread => format!("{owner} had more jobs than another host"),
         Cause::Drained => format!("{owner} was drained"),
         Cause::Unhealthy => format!("the health check failed on {owner}"),

@@ -92,8 +92,9 @@ pub(in crate::invariants) struct History {
     prompt: Option<(Timestamp, Duration)>,
     /// When the last pause ended. In the far future during one.
     pub(super) resumed_at: Timestamp,
-    /// Whether any host has had the line without an on-failure hook. Such an owner discards pending
-    /// failure notices.
+    /// Whether any host has had the line with an on-failure hook.
+    pub(super) had_hook: bool,
+    /// Whether any host has had it without one. Such an owner ends its run before a hook gets the job.
     pub(super) lacked_hook: bool,
     /// Whether any host has had the line without a schedule. Such an owner drops the progress.
     pub(super) was_service: bool,
@@ -189,20 +190,32 @@ pub(super) fn can_schedule(look: Look<'_>, matters: impl Fn(&Daemon) -> bool) ->
 }
 
 /// The line that all workers with this job follow, if none stops and one of them can take it.
+///
+/// Some hosts may lack its hook, as long as one that has it can take the job.
 pub(super) fn common_line(look: Look<'_>, job: u8) -> Result<JobLine, Exemption> {
     let (mut common, mut can_run) = (None, false);
+    let (mut hooked, mut lacks_hook, mut can_notify) = (None, false, false);
     for (number, daemon) in &look.truth.jobs.daemons {
         let client = &look.truth.clients[*number];
         let is_other_version = |other: u8| other != job && UNNAMED.contains(&other) && UNNAMED.contains(&job);
         Exemption::UnequalFiles.when(daemon.tasks.values().any(|task| is_other_version(task.line.job)))?;
         for task in daemon.tasks.values().filter(|task| client.job.is_none() && task.line.job == job) {
-            Exemption::UnequalFiles.when(
-                task.is_retired || *common.get_or_insert_with(|| task.line.shared()) != task.line.shared(),
-            )?;
+            let line = task.line.shared();
+            let bare = JobLine { on_failure: false, hook_fails: false, ..line };
+            Exemption::UnequalFiles.when(task.is_retired || *common.get_or_insert(bare) != bare)?;
+            Exemption::UnequalFiles.when(line.on_failure && *hooked.get_or_insert(line) != line)?;
             Exemption::NoWorker.when(daemon.is_stopping)?;
-            can_run |= task.is_healthy && look.serves(client.host);
+            let is_able = task.is_healthy && look.serves(client.host);
+            can_run |= is_able;
+            lacks_hook |= !line.on_failure;
+            can_notify |= is_able && line.on_failure && !line.hook_fails;
         }
     }
     Exemption::NoWorker.when(!can_run)?;
-    common.ok_or(Exemption::NoWorker)
+    if hooked.is_some() && lacks_hook {
+        let is_damped =
+            look.acting_view().is_some_and(|view| view.members().iter().any(|it| it.member.is_damped()));
+        Exemption::UnequalFiles.when(!can_notify || is_damped)?;
+    }
+    hooked.or(common).ok_or(Exemption::NoWorker)
 }

@@ -5,6 +5,8 @@
 //! each failed run and each missed scheduled time (`slot`). One is also due for a period with
 //! unknown runs (`Gap`), as when most voters restart and rebuild the cluster from stale snapshots.
 //!
+//! If only some hosts have the hook, the job must move to one of them as soon as its run has ended.
+//!
 //! A late or repeated notice is a violation only in a period without faults (`Calm`).
 
 use std::time::Duration;
@@ -84,21 +86,30 @@ impl Rule for FailuresAreReported {
         {
             self.open.push((now, Trouble::Failure { slot_ms: run.slot_ms, outcome }));
         }
+        // An owner without a hook counts missed slots only at its next start, so go by its notices.
+        if case.history.lacked_hook && old.cluster == seen.cluster {
+            let is_new = |it: &Notice| !old.progress.notices.contains(&Some(*it));
+            let missed = new.notices.into_iter().flatten().filter(|it| it.outcome == Outcome::Missed);
+            self.open.extend(missed.filter(is_new).map(|it| (now, Trouble::Missed { slot_ms: it.slot_ms })));
+        }
         Ok(())
     }
 }
 
 impl FailuresAreReported {
     fn check_delivery(&mut self, history: &History, calm: Calm, now: Timestamp) -> Result<(), String> {
+        if !calm.line.on_failure {
+            return Ok(());
+        }
         let patience = calm.slack + if calm.line.hook_fails { HOOK_PAUSES } else { Duration::ZERO };
-        let mut due: Vec<_> =
-            self.open.extract_if(.., |(at, _)| now > calm.since.max(*at) + patience).collect();
+        let is_due = |at: Timestamp| now > hook_has_job(history, calm, at) + patience;
+        let mut due: Vec<_> = self.open.extract_if(.., |(at, _)| is_due(*at)).collect();
         // A slot is missed once `start_within` has passed, or the next slot is due.
         let grace = calm.every.min(calm.line.start_within.unwrap_or(Duration::MAX));
         loop {
             let slot =
                 calm.slot_after(self.judged.max(calm.since).max(history.resumed_at + calm.slack).min(now));
-            if now <= slot + grace + patience {
+            if history.lacked_hook || now <= slot + grace + patience {
                 break;
             }
             self.judged = slot;
@@ -126,4 +137,15 @@ impl FailuresAreReported {
             is_named || notice.count > 1 && since <= self.full_at.min(*at)
         })
     }
+}
+
+/// When a host with the hook must have the job, for a notice that was queued at `queued`.
+fn hook_has_job(history: &History, calm: Calm, queued: Timestamp) -> Timestamp {
+    let since = calm.since.max(queued);
+    if !history.lacked_hook {
+        return since;
+    }
+    // The view that queues the notice may also grant a run.
+    let last_run = history.attempts.iter().rfind(|it| it.began <= since + calm.slack);
+    last_run.map_or(since, |it| it.ended.max(since)) + calm.slack
 }

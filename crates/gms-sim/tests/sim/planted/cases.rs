@@ -235,6 +235,7 @@ pub(crate) static CASES: &[Case] = &[
     case(&[RetriesNeverEnd], of!(always_fails), 2, "not wait for its delay"),
     case(&[LateSlotsStart], of!(workers_return_late), 2, "started too late"),
     case(&[FailedNoticeIsDropped], of!(always_fails), 2, "no hook has reported"),
+    case(&[HooklessOwnersDropNotices], of!(the_hook_is_away), 2, "no hook has reported"),
     case(&[PauseHoldsManualRuns], of!(run_during_pause), 2, "never started"),
     case(&[ResultsRenewAlarms], of!(acknowledged_during_run), 2, "an acknowledged alarm has returned"),
     case(&[ResultsAreSentOnce], of!(entries_get_lost), 4, "runs follow their job's options"),

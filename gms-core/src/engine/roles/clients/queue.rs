@@ -90,6 +90,12 @@ impl Queue {
                 .as_ref()
                 .is_some_and(|request_options| request_options.kind == claim.request.kind)
         });
+        // The turn may have come for the sake of a notice. A client without a hook would be asked to
+        // hand over again, and the job would never run.
+        //= docs/protocol.md#sc-11
+        if node.view().is_some_and(|view| view.has_waiting_notice(role)) {
+            line.sort_by_key(|(_, claim)| !claim.request.options.candidate.candidacy.has_working_hook());
+        }
         line
     }
 
