@@ -38,7 +38,7 @@ pub use error::{Error, ErrorKind};
 pub use events::Events;
 pub use members::MemberWatch;
 
-use crate::routes::{JSON, Method, OPEN_CLAIM, RELEASE_BY_SECRET, RENEW, RENEW_ALL, Route, Spec};
+use crate::routes::{JSON, Method, OPEN_CLAIM, PROPOSE, RELEASE_BY_SECRET, RENEW, RENEW_ALL, Route, Spec};
 use endpoint::Endpoint;
 use failover::Round;
 use homes::Homes;
@@ -152,14 +152,25 @@ impl Client {
                 (request, if input.is_null() { String::new() } else { input.to_string() })
             }
         };
+        let is_result = spec.path == PROPOSE.spec.path && !input["outcome"].is_null();
         let exchange = async {
+            let request = with_body(request, body)?;
             // A kept connection may turn out to be closed, and only these requests are safe to repeat.
             let keeps = [OPEN_CLAIM.spec, RENEW_ALL.spec, RELEASE_BY_SECRET.spec]
                 .iter()
                 .any(|it| spec.path.starts_with(it.path));
             let home = self.homes.of(spec, name);
             let kept = if keeps { self.endpoint.pool.take(home) } else { None };
-            let (response, connection) = self.send(request, body, home, kept).await?;
+            let mut sent = self.send(&request, home, kept).await;
+            // A lost result repeats its run. A session's long poll may hold the last connection that works.
+            //= docs/protocol.md#cl-11
+            if is_result
+                && matches!(sent, Err(ErrorKind::Unreachable(_)))
+                && let Some(kept) = self.endpoint.pool.take_after(RENEW_ALL.spec.path, home).await
+            {
+                sent = self.send(&request, home, Some(kept)).await;
+            }
+            let (response, connection) = sent?;
             let answer = read(response).await?;
             if let Some(peer) = connection.peer {
                 self.homes.note(spec, name, peer, &answer);
@@ -170,7 +181,7 @@ impl Client {
             Ok(answer)
         };
         let result = self.in_time(exchange).await;
-        attempt.end(matches!(result, Ok(_) | Err(Error { kind: ErrorKind::Refused(_), .. })));
+        attempt.end(result.as_ref().err().map(|error| &error.kind));
         result
     }
 
@@ -181,13 +192,10 @@ impl Client {
     /// Returns the response if it is a success, and the connection that gave it.
     async fn send(
         &self,
-        request: Builder,
-        body: String,
+        request: &Request<Full<Bytes>>,
         home: Option<SocketAddr>,
         kept: Option<Connection>,
     ) -> Result<(Response<Incoming>, Connection), ErrorKind> {
-        let request =
-            request.body(Full::from(body)).map_err(|error| ErrorKind::Invalid(error.to_string()))?;
         if let Some(mut kept) = kept
             && kept.sender.ready().await.is_ok()
             && let Ok(response) = kept.sender.send_request(request.clone()).await
@@ -195,7 +203,7 @@ impl Client {
             return Ok((successful(response).await?, kept));
         }
         let (stream, peer) = self.endpoint.connect(home).await?;
-        let (response, sender) = endpoint::send(stream, request).await?;
+        let (response, sender) = endpoint::send(stream, request.clone()).await?;
         Ok((successful(response).await?, Connection { sender, peer }))
     }
 
@@ -221,6 +229,10 @@ impl fmt::Debug for Client {
         // The secret must not reach a log.
         f.debug_struct("Client").field("address", &self.endpoint.address()).finish_non_exhaustive()
     }
+}
+
+fn with_body(request: Builder, body: String) -> Result<Request<Full<Bytes>>, ErrorKind> {
+    request.body(Full::from(body)).map_err(|error| ErrorKind::Invalid(error.to_string()))
 }
 
 async fn successful(response: Response<Incoming>) -> Result<Response<Incoming>, ErrorKind> {

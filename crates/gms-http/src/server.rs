@@ -6,15 +6,15 @@ pub(crate) mod listener;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixListener;
 use std::thread::JoinHandle;
 
 use axum::Router;
-use tokio::io::unix::AsyncFd;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::app::Limits;
 use crate::tls::Identity;
-use listener::Kind;
+use listener::{Kind, Listener};
 
 /// A running server. Dropping it stops the server in the background.
 #[derive(Debug)]
@@ -54,23 +54,30 @@ impl Server {
 #[derive(Debug)]
 pub struct Serving {
     stop: watch::Sender<bool>,
+    successors: mpsc::UnboundedSender<OwnedFd>,
     thread: JoinHandle<()>,
 }
 
 impl Serving {
-    #[expect(deprecated, reason = "AsyncFd::new is sound for an OwnedFd, and its successor is unsafe")]
     pub(crate) fn start(listener: OwnedFd, kind: Kind, router: Router, limits: Limits) -> io::Result<Self> {
-        rustix::io::ioctl_fionbio(&listener, true)?;
         // After a restart all clients come at once, and the standard library queues only 128.
         rustix::net::listen(&listener, i32::MAX)?;
         let (stop, stopped) = watch::channel(false);
+        let (successors, next) = mpsc::unbounded_channel();
         let serve = async move {
-            match AsyncFd::new(listener) {
+            match Listener::new(listener, next) {
                 Ok(listener) => listen::serve(listener, kind, router, &limits, stopped).await,
                 Err(error) => tracing::error!(target: "gms::http", %error, "the http interface can't listen"),
             }
         };
-        Ok(Self { stop, thread: crate::thread::spawn("gms-http", Box::pin(serve))? })
+        Ok(Self { stop, successors, thread: crate::thread::spawn("gms-http", Box::pin(serve))? })
+    }
+
+    /// Returns a function that moves the server of a Unix socket to a new one. Open connections stay.
+    pub fn mover(&self) -> impl Fn(UnixListener) + Send + use<> {
+        let successors = self.successors.clone();
+        // An error means that the server has stopped.
+        move |socket| drop(successors.send(socket.into()))
     }
 
     /// Like [`Server::stop`].

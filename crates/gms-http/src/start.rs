@@ -71,7 +71,7 @@ pub fn router<S>(gms: &Gms, events: EventStream, options: Options) -> Result<Rou
     Ok(routes::mountable(app, Access::new(None, options.secret), &Limits::default()).with_state(()))
 }
 
-/// Like [`serve`], for a caller that feeds the recorder itself.
+/// Like [`serve`], for a caller that feeds the recorder itself. The socket's server comes last.
 pub fn serve_recorded(
     recorder: &Recorder,
     port: Option<TcpListener>,

@@ -29,6 +29,7 @@ mod runs;
 mod scene;
 mod schedules;
 mod sessions;
+mod socket;
 mod standby;
 mod supervised;
 mod troubles;

@@ -65,7 +65,8 @@ impl Client {
         if let Some(id) = after {
             request = request.header("last-event-id", id);
         }
-        let (response, _) = self.in_time(self.send(request, String::new(), None, None)).await?;
+        let request = super::with_body(request, String::new()).map_err(|kind| self.error(kind))?;
+        let (response, _) = self.in_time(self.send(&request, None, None)).await?;
         let media_type = response.headers().get(header::CONTENT_TYPE);
         if !media_type.is_some_and(|it| it.as_bytes().starts_with(STREAM.as_bytes())) {
             return Err(self.error(ErrorKind::Unexpected("its answer is not an event stream".into())));

@@ -9,7 +9,10 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::client::conn::http1::SendRequest;
 use tokio::runtime::{self, Handle};
+use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use super::error::ErrorKind;
 
 const IDLE_MAX: usize = 32;
 /// Members close a connection that is idle for 5 s.
@@ -30,7 +33,11 @@ struct Idle {
 
 /// Clones share the connections.
 #[derive(Clone, Default)]
-pub(super) struct Pool(Arc<Mutex<State>>);
+pub(super) struct Pool {
+    state: Arc<Mutex<State>>,
+    /// Notified when a request ends, and so may have left its connection here.
+    ended: Arc<Notify>,
+}
 
 #[derive(Default)]
 struct State {
@@ -46,12 +53,14 @@ struct State {
 pub(super) struct Attempt<'a> {
     pool: &'a Pool,
     path: String,
-    is_answered: bool,
+    keeps_idle: bool,
 }
 
 impl Attempt<'_> {
-    pub(super) fn end(mut self, is_answered: bool) {
-        self.is_answered = is_answered;
+    pub(super) fn end(mut self, error: Option<&ErrorKind>) {
+        // If no new connection opens, the idle ones are the last way to the member.
+        //= docs/protocol.md#cl-11
+        self.keeps_idle = matches!(error, None | Some(ErrorKind::Refused(_) | ErrorKind::Unreachable(_)));
     }
 }
 
@@ -62,9 +71,10 @@ impl Drop for Attempt<'_> {
         if let Some((path, count @ 2..)) = state.pending.remove_entry(&self.path) {
             state.pending.insert(path, count - 1);
         }
-        if !self.is_answered {
+        if !self.keeps_idle {
             state.idle.clear();
         }
+        self.pool.ended.notify_waiters();
     }
 }
 
@@ -76,7 +86,7 @@ impl Pool {
             state.idle.clear();
         }
         *state.pending.entry(path.into()).or_default() += 1;
-        Attempt { pool: self, path: path.into(), is_answered: false }
+        Attempt { pool: self, path: path.into(), keeps_idle: false }
     }
 
     /// Takes the newest connection to `peer`. Without a peer, a name gets none, and so is looked up again.
@@ -85,6 +95,18 @@ impl Pool {
         idle.retain(|it| it.since.elapsed() < IDLE_TIMEOUT && !it.connection.sender.is_closed());
         let place = idle.iter().rposition(|it| it.runtime == runtime && it.connection.peer == peer)?;
         Some(idle.remove(place).connection)
+    }
+
+    /// Like [`Self::take`], but waits for the connection of a request to `path`, while one is under way.
+    pub(super) async fn take_after(&self, path: &str, peer: Option<SocketAddr>) -> Option<Connection> {
+        loop {
+            let ended = self.ended.notified();
+            let connection = self.take(peer);
+            if connection.is_some() || !self.lock().pending.contains_key(path) {
+                return connection;
+            }
+            ended.await;
+        }
     }
 
     /// Keeps a connection whose last answer was read to its end.
@@ -97,6 +119,6 @@ impl Pool {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io::ErrorKind;
-use std::os::fd::OwnedFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +21,11 @@ use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::listener::{Kind, accept};
+use super::listener::{Kind, Listener};
 use crate::app::Limits;
 use crate::connection::ConnectionState;
 use crate::peer::Peer;
@@ -41,7 +39,7 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 
 /// Serves until told to stop, and a little longer what is open then.
 pub(crate) async fn serve(
-    listener: AsyncFd<OwnedFd>,
+    mut listener: Listener,
     kind: Kind,
     router: Router,
     limits: &Limits,
@@ -53,7 +51,7 @@ pub(crate) async fn serve(
     let mut stops = pin!(stop(stopped.clone()));
     loop {
         let stream = tokio::select! {
-            accepted = accept(&listener) => match accepted {
+            accepted = listener.accept() => match accepted {
                 Ok(stream) => stream,
                 Err(error) => {
                     rest_after(&error).await;

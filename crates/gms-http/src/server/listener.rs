@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::mpsc;
 
 use crate::peer::{Peer, PeerStream};
 use crate::tls::Followed;
@@ -28,8 +29,34 @@ pub(crate) enum Kind {
     Unix,
 }
 
-pub(super) async fn accept(listener: &AsyncFd<OwnedFd>) -> io::Result<OwnedFd> {
-    listener.async_io(Interest::READABLE, crate::platform::accept).await
+/// A listening socket that another can replace, while its connections stay open.
+pub(crate) struct Listener {
+    socket: AsyncFd<OwnedFd>,
+    successors: mpsc::UnboundedReceiver<OwnedFd>,
+}
+
+impl Listener {
+    pub(super) fn new(socket: OwnedFd, successors: mpsc::UnboundedReceiver<OwnedFd>) -> io::Result<Self> {
+        Ok(Self { socket: register(socket)?, successors })
+    }
+
+    pub(super) async fn accept(&mut self) -> io::Result<OwnedFd> {
+        loop {
+            let successor = tokio::select! {
+                // First serve the clients that have reached the old socket.
+                biased;
+                accepted = self.socket.async_io(Interest::READABLE, crate::platform::accept) => return accepted,
+                Some(successor) = self.successors.recv() => successor,
+            };
+            self.socket = register(successor)?;
+        }
+    }
+}
+
+#[expect(deprecated, reason = "AsyncFd::new is sound for an OwnedFd, and its successor is unsafe")]
+fn register(socket: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
+    rustix::io::ioctl_fionbio(&socket, true)?;
+    AsyncFd::new(socket)
 }
 
 impl Kind {

@@ -164,11 +164,9 @@ async fn prepare(args: &RunArgs, watches: Option<Arc<Watches>>) -> Result<Prepar
             }
             failure
         })?;
-    let socket =
-        args.outside.socket.as_ref().map(|path| socket::open(path, args.outside.socket_mode)).transpose()?;
-    if let (Operators::Group(group), Some(path)) = (accounts.operators(), &args.outside.socket) {
-        socket::admit(path, args.outside.socket_mode, group);
-    }
+    let group = if let Operators::Group(group) = accounts.operators() { Some(group) } else { None };
+    let open_socket = |path: &Path| socket::open(path, args.outside.socket_mode, group);
+    let socket = args.outside.socket.as_deref().map(open_socket).transpose()?;
     let mut builder = settings::builder(args)?;
     let mut trace = None;
     if let Some(file) = &args.outside.trace
@@ -257,6 +255,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     realtime::report_to(&remarks);
     let extras = http::extras(config, keys, accounts, remarks.subscribe());
     let servers = http::serve(http, socket, &recorder, options, extras)?;
+    let socket_keeper = socket::keep(socket_file, &gms, &servers)?;
     let (pump, printer) =
         Pump::start(&args.outside, recorder, &started, own_key.clone(), &gms, job.is_some(), remarks)?;
     if args.outside.notify_early {
@@ -272,7 +271,7 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
     let ended = follow(&gms, pump.with_source(events), &printer, &mut signals, lead.as_ref()).await;
-    drop(socket_file);
+    drop(socket_keeper);
     checks.stop().await;
     // Joining a thread blocks; nothing else runs here any more.
     servers.into_iter().for_each(Serving::stop);

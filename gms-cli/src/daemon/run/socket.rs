@@ -1,37 +1,76 @@
 //! The Unix socket on which a member serves the programs of its host.
 
+mod keeper;
+
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
+use gms_core::Gms;
+use gms_http::daemon::Serving;
 use gms_net::accounts::Group;
 use gms_text::permissions;
 use rustix::fs::{Mode, RawMode};
 use rustix::net::{SocketAddrUnix, bind, listen};
 use rustix::process::umask;
 
-use crate::exit::Failure;
+use crate::exit::{Failure, no_thread};
 use crate::platform::{self, SOCKET_PATH_MAX};
+
+use keeper::Keeper;
 
 /// The socket's file. Dropping this removes it.
 pub(super) struct SocketFile {
     path: PathBuf,
     inode: u64,
+    mode: u32,
+    /// The second group that may connect.
+    group: Option<Group>,
+}
+
+impl SocketFile {
+    fn is_in_place(&self) -> bool {
+        self.path.symlink_metadata().is_ok_and(|file| file.ino() == self.inode)
+    }
+
+    /// Admits the group, and then lets clients in.
+    fn listen(&self, socket: OwnedFd) -> io::Result<UnixListener> {
+        if let Some(group) = &self.group {
+            admit(&self.path, self.mode, group);
+        }
+        listen(&socket, i32::MAX)?;
+        Ok(socket.into())
+    }
 }
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
         // The next member may have replaced it already.
-        if self.path.symlink_metadata().is_ok_and(|file| file.ino() == self.inode) {
+        if self.is_in_place() {
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-pub(super) fn open(path: &Path, mode: u32) -> Result<(UnixListener, SocketFile), Failure> {
-    try_open(path, mode).map_err(|error| explain(path, &permissions::explain(path, error)))
+pub(super) fn open(
+    path: &Path,
+    mode: u32,
+    group: Option<&Group>,
+) -> Result<(UnixListener, SocketFile), Failure> {
+    try_open(path, mode, group).map_err(|error| explain(path, &permissions::explain(path, error)))
+}
+
+/// Keeps the file in place until the result is dropped. The last of the `servers` serves the socket.
+pub(super) fn keep(
+    file: Option<SocketFile>,
+    gms: &Gms,
+    servers: &[Serving],
+) -> Result<Option<Keeper>, Failure> {
+    let Some((file, server)) = file.zip(servers.last()) else { return Ok(None) };
+    Keeper::start(file, gms.clone(), server.mover()).map(Some).map_err(no_thread)
 }
 
 /// Fails if no user could open the socket. It changes nothing, and a member may be using it.
@@ -67,10 +106,20 @@ fn explain(path: &Path, error: &io::Error) -> Failure {
     Failure::fault(format!("--socket {} {why}", path.display()))
 }
 
-fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
+fn try_open(path: &Path, mode: u32, group: Option<&Group>) -> io::Result<(UnixListener, SocketFile)> {
     let address = address_of(path)?;
     // The socket's own mode says who may connect, so new folders let everybody pass.
     with_umask(0o022, || path.parent().map(fs::create_dir_all).transpose())?;
+    remove_stale(path)?;
+    let socket = platform::unix_socket()?;
+    // Create the file with its final mode: a client that came before a `chmod` would be denied and give up.
+    with_umask(!mode & 0o777, || bind(&socket, &address))?;
+    let file =
+        SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino(), mode, group: group.cloned() };
+    Ok((file.listen(socket)?, file))
+}
+
+fn remove_stale(path: &Path) -> io::Result<()> {
     if is_socket(path) {
         match UnixStream::connect(path) {
             // A killed member leaves its file behind.
@@ -79,12 +128,7 @@ fn try_open(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
             _ => {}
         }
     }
-    let socket = platform::unix_socket()?;
-    // Create the file with its final mode: a client that came before a `chmod` would be denied and give up.
-    with_umask(!mode & 0o777, || bind(&socket, &address))?;
-    let file = SocketFile { path: path.into(), inode: path.symlink_metadata()?.ino() };
-    listen(&socket, i32::MAX)?;
-    Ok((socket.into(), file))
+    Ok(())
 }
 
 /// The umask is process-wide, but no other thread creates files yet.
@@ -112,7 +156,7 @@ pub(super) fn check_way(path: &Path, Group { name, id: group, .. }: &Group) -> R
 }
 
 /// Opens the socket to a second group. A member without capabilities can't give the file away, but it can set an ACL.
-pub(super) fn admit(path: &Path, mode: u32, Group { name, id: group, .. }: &Group) {
+fn admit(path: &Path, mode: u32, Group { name, id: group, .. }: &Group) {
     // The layout and the tags are those of the kernel's `linux/posix_acl_xattr.h` and `linux/posix_acl.h`.
     const VERSION: u32 = 2;
     const READ_WRITE: u32 = 6;

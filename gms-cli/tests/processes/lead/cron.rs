@@ -94,28 +94,6 @@ fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
     assert_eq!(times.len(), runs.lines().count(), "{runs}");
 }
 
-//= docs/protocol.md#cl-11
-#[test]
-fn an_owner_whose_socket_is_deleted_gives_way() {
-    // The job passes to another host, or stays by the owner's second address.
-    side_by_side([("", "c"), (",unix:a.sock", "b")], |(fallback, next)| {
-        let host = Host::start();
-        let _member = host.join("own", &[]);
-        for file in ["b", "c"] {
-            host.crontab(file, &format!("# gms: name=x\n@every 1s echo {file} >> runs"));
-        }
-        let _owner = host.spawn(&format!("gms cron b --crontab-name all --at unix:own.sock{fallback}"));
-        host.wait_for("runs", "b");
-        let _standby = fallback.is_empty().then(|| as_client(&host, "c"));
-        fs::remove_file(host.dir().join("own.sock")).unwrap();
-        // A run may still have been going.
-        let before = host.read("runs").lines().count() + 1;
-        wait_until("the job runs again", || {
-            host.read("runs").lines().skip(before).filter(|it| *it == next).count() > 2
-        });
-    });
-}
-
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn a_killed_gms_cron_leaves_no_overlap() {
