@@ -66,15 +66,41 @@ impl Keeper {
 
 struct Folder {
     path: PathBuf,
+    rights: Rights,
+}
+
+#[derive(PartialEq, Eq)]
+struct Rights {
+    owner: u32,
+    group: u32,
     mode: u32,
+}
+
+fn rights_of(path: &Path) -> io::Result<Rights> {
+    let about = path.metadata()?;
+    Ok(Rights { owner: about.uid(), group: about.gid(), mode: about.mode() & 0o7777 })
 }
 
 /// The folders on the way to `path`, the outermost first.
 fn folders_of(path: &Path) -> Vec<Folder> {
-    let read = |path: &Path| Some(Folder { path: path.into(), mode: path.metadata().ok()?.mode() & 0o7777 });
+    let read = |path: &Path| Some(Folder { path: path.into(), rights: rights_of(path).ok()? });
     let mut folders: Vec<_> = path.ancestors().skip(1).filter_map(read).collect();
     folders.reverse();
     folders
+}
+
+/// Makes the folder again if it is gone. It may be all that keeps other users from the socket, so this fails
+/// unless it has its old rights.
+fn restore(Folder { path, rights }: &Folder) -> io::Result<()> {
+    if !path.exists() {
+        DirBuilder::new().mode(rights.mode).create(path)?;
+        set_mode(path, rights.mode)?;
+    }
+    if rights_of(path)? == *rights {
+        return Ok(());
+    }
+    let folder = path.display();
+    Err(io::Error::other(format!("{folder} has another owner, group or mode than at the member's start")))
 }
 
 /// Looks at the file after each `wait`, until that returns `false`.
@@ -107,11 +133,7 @@ fn keep(mut file: SocketFile, folders: &[Folder], wait: impl Fn() -> bool, serve
 }
 
 fn bind_again(file: &mut SocketFile, folders: &[Folder]) -> io::Result<UnixListener> {
-    // A folder may be all that keeps other users from the socket, so it gets its old mode.
-    for folder in folders.iter().filter(|it| !it.path.exists()) {
-        DirBuilder::new().mode(folder.mode).create(&folder.path)?;
-        set_mode(&folder.path, folder.mode)?;
-    }
+    folders.iter().try_for_each(restore)?;
     remove_stale(&file.path)?;
     let socket = platform::unix_socket()?;
     // Other threads create files by now, so the umask must stay. Nobody can connect before `listen`.
@@ -127,4 +149,19 @@ fn bind_again(file: &mut SocketFile, folders: &[Folder]) -> io::Result<UnixListe
 fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     let mode = Mode::from_bits_truncate(mode as mode_t);
     Ok(fchmodat(AT_FDCWD, path, mode, FchmodatFlags::NoFollowSymlink)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_with_wider_rights_gets_no_socket() {
+        let dir = tempfile::tempdir().unwrap();
+        set_mode(dir.path(), 0o700).unwrap();
+        let folder = folders_of(&dir.path().join("socket")).pop().unwrap();
+        assert!(restore(&folder).is_ok());
+        set_mode(dir.path(), 0o777).unwrap();
+        assert!(restore(&folder).is_err());
+    }
 }
