@@ -166,7 +166,8 @@ impl<'a> Ranking<'a> {
                 && (merit.has_program, merit.has_right_clock)
                     > (to_beat.has_program, to_beat.has_right_clock);
             //= docs/protocol.md#sc-11
-            let must_notify = lacks_hook && candidacy.has_working_hook() && self.notifiers.contains(id);
+            let can_notify = candidacy.has_working_hook() && merit.has_right_clock >= to_beat.has_right_clock;
+            let must_notify = lacks_hook && can_notify && self.notifiers.contains(id);
             let preempts = candidacy.preempts && merit > to_beat;
             (lacks_schedule || has_better_host || must_notify || preempts).then_some((*id, merit))
         })
