@@ -95,6 +95,8 @@ struct Value {
     length: usize,
     /// Whether systemd pairs or joins its quoted parts differently than a shell.
     has_odd_quotes: bool,
+    /// Whether systemd keeps double quotes inside a word, as in `"$DIR"/"$FILE"`.
+    has_inner_quotes: bool,
     has_comment: bool,
     has_expansion: bool,
 }
@@ -131,7 +133,8 @@ impl Value {
                         is_bare = true;
                         // As in `'it'\''s'`, where a shell would open a second quote.
                         let continues_word = closed_at.is_some_and(|at| !value.text[at..].contains(SPACES));
-                        value.has_odd_quotes |= continues_word && ['"', '\''].contains(&c);
+                        value.has_odd_quotes |= continues_word && c == '\'';
+                        value.has_inner_quotes |= continues_word && c == '"';
                         value.has_comment |= c == '#' && SPACES.contains(&before);
                         value.has_expansion |= c == '~' && value.text.is_empty() && rest.starts_with('/');
                     }
@@ -146,7 +149,11 @@ impl Value {
         }
         let joins_words = |at: &usize| {
             let (head, tail) = value.text.split_at_checked(*at).unwrap_or_default();
-            !tail.is_empty() && !head.ends_with(SPACES) && !tail.starts_with(SPACES)
+            // An operator needs no space before it, but a redirection takes a digit for its descriptor.
+            let ends_with_digit = head.ends_with(|c: char| c.is_ascii_digit());
+            let is_operator =
+                tail.starts_with(['|', '&', ';']) || (tail.starts_with(['<', '>']) && !ends_with_digit);
+            !tail.is_empty() && !head.ends_with(SPACES) && !tail.starts_with(SPACES) && !is_operator
         };
         value.has_odd_quotes |= quote.is_some() || gaps.iter().any(joins_words);
         value.length = text.len() - chars.as_str().len();
@@ -160,7 +167,7 @@ impl Value {
             ["COMMAND", "GMS_ON_FAILURE", "GMS_SERVICE"].contains(&name) || name.ends_with("HEALTH_CMD");
         if self.has_comment && (!is_script || self.has_odd_quotes || self.text.starts_with('#')) {
             Some("systemd makes the # and what follows a part of the value: give a comment its own line")
-        } else if self.has_odd_quotes {
+        } else if self.has_odd_quotes || (self.has_inner_quotes && !is_script) {
             Some("systemd reads these quotes differently than a shell: put one pair around the whole value")
         } else if self.has_expansion && !is_script && name != "FLAGS" {
             Some(
@@ -177,4 +184,16 @@ fn begins_expansion(text: &str) -> bool {
     let name = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
     let is_capitals = name.starts_with(|c: char| c.is_ascii_uppercase()) && name == name.to_ascii_uppercase();
     text.starts_with(['{', '(']) || (is_capitals && name.len() > 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_runs_as_meant_is_accepted() {
+        let is_refused = |text: &str| Value::read(text).misreading("COMMAND").is_some();
+        assert_eq!(["'backup' >/dev/null", r#""a" && b"#, r#""$DIR"/"$X""#].map(is_refused), [false; 3]);
+        assert_eq!(["'backup' --all", "'sleep 2' >log"].map(is_refused), [true; 2]);
+    }
 }
