@@ -2,7 +2,8 @@
 //!
 //! `gms` shortens its own line in the process list, but can't change those of its ancestors. After
 //! `sudo gms run --health-cmd 'pgrep -f shop.py'`, that line has the pattern for as long as the member runs.
-//! But an ancestor may also be the service, or end with it. So only one whose line names `gms` counts.
+//! But an ancestor may also be the service, or end with it. So only one whose line names `gms` or
+//! has the check counts.
 
 use std::fs;
 use std::path::Path;
@@ -62,14 +63,15 @@ fn wrapper_with(pattern: &Regex) -> Option<String> {
     // Such as `gms run`. A shell's line has the later words in another form, with quotes and variables.
     let [program, command, ..] = crate::title::arguments() else { return None };
     let own = format!("{} {}", Path::new(program).file_name()?.display(), command.display());
+    let starts_gms = |text: &str| text.contains(&own) || text.contains("pgrep ");
     let mut ancestors = std::iter::successors(parent_of("self"), |pid| parent_of(pid));
     ancestors.find_map(|pid| {
         let name = read(&pid, "comm")?.trim().to_owned();
         let line = read(&pid, "cmdline")?.replace('\0', " ");
         // As in `sh -c 'gms run & python shop.py'`.
         let last_command = line.rsplit(" & ").next()?;
-        let ends_with_service = pattern.is_match(last_command) && !last_command.contains(&own);
-        (line.contains(&own) && pattern.is_match(&line) && !ends_with_service).then_some(name)
+        let ends_with_service = pattern.is_match(last_command) && !starts_gms(last_command);
+        (starts_gms(&line) && pattern.is_match(&line) && !ends_with_service).then_some(name)
     })
 }
 
