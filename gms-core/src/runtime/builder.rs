@@ -542,15 +542,7 @@ impl Builder {
             self.in_state_dir(|_, _, _| check_join(dir, &configured, setup.endpoint.addr, &lookup))?;
         }
         setup.is_local = Some(setup.config.is_local(bound.addr) || transport.is_in_memory());
-        let LoadedState { dir: state_dir, drain_file, default_dir } =
-            match self.default_dir(&setup, bound.addr) {
-                Some(dir) => load_default_dir(dir, &mut setup),
-                None => self.load_state_dir(state_dir, &lookup, &mut setup),
-            };
-        if let Some((_, dir)) = &state_dir {
-            setup.stored_seeds.clone_from(&dir.stored);
-            setup.stored_snapshot.clone_from(&dir.snapshot);
-        }
+        let loaded = self.load_state(state_dir, bound.addr, &lookup, &mut setup);
         let tokens = self.token_file.map(open_token_file).transpose()?;
         setup.stored_token = tokens.as_ref().map_or(Token::NONE, TokenFile::newest);
         let here = LocalAddresses {
@@ -562,8 +554,8 @@ impl Builder {
         let (mut driver, gms, events) =
             Driver::new(setup, transport, resolver, tokens, self.event_capacity, self.trace)?;
         driver.may_move = may_move;
-        driver.drain_file = drain_file;
-        driver.default_dir = default_dir;
+        driver.drain_file = loaded.drain_file;
+        driver.default_dir = loaded.default_dir;
         driver.own_name = own_name;
         if guess.is_none() {
             driver.make_home();
@@ -573,7 +565,7 @@ impl Builder {
         driver.priority.is_wanted = self.raises_seed_priority;
         let (configured, queue) = (is_binding.then_some(&configured), gms.parts().1);
         driver.state_writer =
-            state_dir.map(|(opener, dir)| dir.start(configured, opener, queue.clone())).transpose()?;
+            loaded.dir.map(|(opener, dir)| dir.start(configured, opener, queue.clone())).transpose()?;
         if !hosts.is_empty() {
             driver.look_for_replicas(self.prefers_ipv4, queue.clone());
         }
@@ -592,6 +584,25 @@ impl Builder {
             }
             Ok(dir)
         })
+    }
+
+    /// Gives `setup` what is stored, in the default directory if there is no state directory.
+    fn load_state(
+        &self,
+        opened: Option<StateDir>,
+        bound: SocketAddr,
+        lookup: &Lookup,
+        setup: &mut Setup,
+    ) -> LoadedState {
+        let loaded = match self.default_dir(setup, bound) {
+            Some(dir) => load_default_dir(dir, setup),
+            None => self.load_state_dir(opened, lookup, setup),
+        };
+        if let Some((_, dir)) = &loaded.dir {
+            setup.stored_seeds.clone_from(&dir.stored);
+            setup.stored_snapshot.clone_from(&dir.snapshot);
+        }
+        loaded
     }
 
     /// Gives `setup` the drains in the state directory. A members-only cluster has them without an `opened` one.
