@@ -258,7 +258,9 @@ fn a_restart_with_a_shorter_timeout_outlasts_the_old_leases() {
     let state = dir.path().to_str().unwrap();
     let start = |timeout| seed("a", &["--log", "warn", "--member-timeout", timeout, "--state-dir", state]);
     let copies = || ["memo.a", "memo.b"].map(|name| fs::read(dir.path().join(name)).unwrap_or_default());
-    let first = start("4s");
+    let mut first = start("4s");
+    // A first start that ends sooner leaves no lease to outlast.
+    first.wait_lease();
     wait_until("the memo", || matches!(copies(), [one, other] if !one.is_empty() && one == other));
     drop(first);
     dir.write("memo.a", "gms mem");
