@@ -10,7 +10,7 @@ use super::*;
 
 /// Recorded fields and defaults that may be missing, such as `.old_field` or `--flag(default=old)`. The README of
 /// the records gives the reason for each.
-const RETIRED: &[&str] = &[];
+const RETIRED: &[&str] = &["--wait-for-background(default=true)"];
 
 /// Facts by their source, such as `.quorum.needed:number` of `GET /v1/view 200`. A file has one line for each source.
 #[derive(Default)]
