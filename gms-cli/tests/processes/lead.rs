@@ -180,13 +180,18 @@ fn is_running(pid: Pid) -> bool {
 #[test]
 fn the_program_moves_to_the_member_that_an_operator_names() {
     let cluster = three_candidates();
-    let owner = next_owner(&cluster, 0);
-    let to = (owner + 1) % 3;
-    let at = &cluster[(owner + 2) % 3].http;
-    let order = ["roles", "move", "job", "--to", &format!("m{to}"), "--at", at];
+    next_owner(&cluster, 0);
+    // A busy machine may end a turn by itself, so each order starts from the latest one.
+    let order = || {
+        let turns = cluster.turns();
+        let owner = turns.last().unwrap().1;
+        let to = (owner + 1) % 3;
+        let at = &cluster[(owner + 2) % 3].http;
+        (turns.len(), to, outcome(&["roles", "move", "job", "--to", &format!("m{to}"), "--at", at]))
+    };
     // The others may become candidates after the first has begun.
-    until("the move", || outcome(&order), |(code, _)| *code == 0);
-    assert_eq!(next_owner(&cluster, 1), to);
+    let (known, to, _) = until("the move", order, |(_, _, (code, _))| *code == 0);
+    assert_eq!(next_owner(&cluster, known), to, "{:?}", cluster.turns());
     assert_no_overlap(&cluster);
 }
 
