@@ -10,7 +10,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from engine import BASE, GMS, ROOT, Case, Container, attempt, docker, run
+from engine import BASE, GMS, ROOT, Case, Container, attempt, docker, run, unique
 
 # systemd gets the container's own cgroup and nothing above it. Only the host's root cgroup lacks cgroup.type.
 BOOT = """umount -R /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; test -e /sys/fs/cgroup/cgroup.type
@@ -175,6 +175,38 @@ class Units(Systemd):
             host.sh(f"echo 'COMMAND={command}' >/etc/gms/jobs/{name}.conf; systemctl start gms-job@{name}")
             self.until(host.can, f"test -e /var/lib/gms-job/{name}/seen")
             self.assertEqual(host.sh(f"cat /var/lib/gms-job/{name}/seen"), seen)
+
+    def test_a_check_sees_the_files_that_its_user_sees(self) -> None:
+        # Each file takes the service out, as that of Percona's clustercheck does.
+        for folder in "/tmp", "/var/tmp", "/dev/shm", "/home/deploy", "/run/user/1000":
+            self.host.sh(f"install -Dm 644 /dev/null {folder}/off")
+            self.assertEqual(self.exit_code_as_a_check(f"test ! -e {folder}/off"), 1, folder)
+        self.host.sh("install -dm 777 /home/deploy /srv/shop")
+        for folder in "/tmp", "/var/tmp", "/dev/shm":
+            self.assertEqual(self.exit_code_as_a_check(f"mktemp -p {folder}"), 0, folder)
+        self.assertEqual(self.exit_code_as_a_check("mktemp -p /home/deploy"), 1)
+
+    def test_the_drop_in_of_the_manual_opens_the_sandbox(self) -> None:
+        # The image has no sudo, which becomes root in the same way.
+        self.host.sh("install -m 4755 /usr/bin/setpriv /usr/local/bin/as-root; install -dm 777 /srv/shop")
+        self.host.sh("mknod /dev/disk0 c 1 3")
+        checks = "as-root --reuid 0 --clear-groups true", "mktemp -p /srv/shop", "test -e /dev/disk0"
+        self.assertNotIn(0, map(self.exit_code_as_a_check, checks))
+        [drop_in] = re.findall(
+            "```ini\n(.*?)```", (ROOT / "docs/reference/package.md").read_text(), re.DOTALL
+        )
+        file = "/etc/systemd/system/gms.service.d/override.conf"
+        self.host.sh(f"install -Dm 644 /dev/stdin {file} <<'EOF'\n{drop_in}EOF")
+        self.host.sh("systemctl daemon-reload; systemctl restart gms")
+        self.until(self.host.has_cluster_of, 1)
+        self.assertEqual(list(map(self.exit_code_as_a_check, checks)), [0, 0, 0])
+
+    def exit_code_as_a_check(self, command: str) -> int:
+        result = f"/run/gms/{unique()}"
+        table = f'[service.web]\nhealth_cmd = "{command}; echo $? >{result}"'
+        self.host.sh("sed -i '/^.service/,$d' /etc/gms/gms.toml")
+        self.host.sh(f"echo '{table}' >>/etc/gms/gms.toml; systemctl reload gms")
+        return int(self.until(self.host.sh, f"cat {result} || :"))
 
     def test_no_order_of_deaths_gives_two_owners(self) -> None:
         host, units = self.host, ["gms-job@writers.service", "gms-twin@writers.service"]
