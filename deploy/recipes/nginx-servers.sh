@@ -7,6 +7,7 @@
 #
 # FILE always has the newest list, even if nginx can't load it yet. A reload closes idle connections, so the script
 # asks for one only after a change. Until that succeeds the script fails, and the follower runs it again.
+# Old workers stay as long as their clients' streams, so set worker_shutdown_timeout in nginx.conf.
 #
 # Several followers need no lock. Each replaces its own FILE in one step, and nginx reads all files after each signal.
 set -eu

@@ -37,7 +37,7 @@ def give_nginx_a_home(settings: str) -> None:
     Path("etc/nginx/nginx.conf").write_text(f"""pid /run/nginx.pid;
         error_log /run/h9/nginx.log notice;
         events {{ worker_connections 2000; }}
-        http {{ access_log off; {settings} include conf.d/*.conf; }}""")
+        http {{ access_log off; {settings} include conf.d/*.conf; }}\n""")
 
 
 def set_up() -> None:

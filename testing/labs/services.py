@@ -110,6 +110,15 @@ class Follower(threading.Thread):
         return self.lists[first][0]
 
 
+def follow(name: str, script: str, service: str) -> None:
+    """Runs the guide's script that starts the follower of a service, whose unit gets that name."""
+    unit = (ROOT / "deploy/systemd/gms-follow@.service").read_text().replace("\\\n", "")
+    [line] = re.findall("ExecStart=(.*)", unit.replace("$$", "$").replace("/usr/bin/", ""))
+    follower = f"set -a; . /run/etc/gms/followers/{name}.conf; exec {line} 2>>{name}.log"
+    Path(f"h9/gms-follow@{name}.sh").write_text(follower)
+    run(re.sub(f"(followers/|gms-follow@){service}", rf"\1{name}", script), BALANCER)
+
+
 class Balancers:
     """Both balancers before each service. Neither repeats a request, so each one that goes astray counts."""
 
@@ -132,19 +141,12 @@ class Balancers:
         recipe = self.recipe.replace("web", service).replace("www", service).replace(":80", f":{haproxy}")
         with open("h9/web.cfg", "a") as config:
             config.write(recipe)
-        self._follow(f"haproxy-{service}", step("haproxy-servers").replace("web", service), service)
+        follow(f"haproxy-{service}", step("haproxy-servers").replace("web", service), service)
         upstream = step("nginx-servers").replace("api", service).replace("listen 81", f"listen {nginx}")
-        self._follow(f"nginx-{service}", upstream, service)
+        follow(f"nginx-{service}", upstream, service)
         self.wait_for(service)
         self.ports[f"{service} behind HAProxy"] = haproxy
         self.ports[f"{service} behind nginx"] = nginx
-
-    def _follow(self, name: str, script: str, service: str) -> None:
-        unit = (ROOT / "deploy/systemd/gms-follow@.service").read_text().replace("\\\n", "")
-        [line] = re.findall("ExecStart=(.*)", unit.replace("$$", "$").replace("/usr/bin/", ""))
-        follower = f"set -a; . /run/etc/gms/followers/{name}.conf; exec {line} 2>>{name}.log"
-        Path(f"h9/gms-follow@{name}.sh").write_text(follower)
-        run(re.sub(f"(followers/|gms-follow@){service}", rf"\1{name}", script), BALANCER)
 
     def wait_for(self, service: str, hosts: Iterable[int] = HOSTS) -> None:
         """Waits until exactly these hosts answer through both balancers."""
@@ -259,6 +261,53 @@ def planned_work() -> None:
     show("both balancers have a drain", balancers.drain_times)
     # The guide sleeps for 3 s, and the longest request takes 1 s.
     demand({"the guide's sleep is long enough": max(balancers.drain_times) <= 2})
+
+
+def nginx_under_faults() -> None:
+    """A backend flaps while clients hold streams, and then a host is lost."""
+    make_cluster(f"[service.api]\nport = {PORTS['api']}")
+    for n in HOSTS:
+        start_service(n, "api", PORTS["api"])
+    # These settings and `keepalive` are the defaults from nginx 1.29.7 on.
+    give_nginx_a_home('proxy_http_version 1.1; proxy_set_header Connection "";')
+    run("nginx", BALANCER)
+    recipe = step("nginx-servers").replace("api.servers;", "api.servers; keepalive 32;")
+    follow("nginx-api", recipe, "api")
+    address = f"10.0.0.{BALANCER}", FRONTS["api"][1]
+
+    def ask(_: object) -> str:
+        return balancer.exchange(socket.AF_INET, address, "GET /work/0 HTTP/1.0\r\n\r\n")
+
+    def wait_for(hosts: tuple[int, ...]) -> None:
+        wanted = set(map(str, hosts))
+        until(
+            f"api on {hosts}", lambda: set(re.findall(r"from: h(\d)", "".join(map(ask, range(10))))) == wanted
+        )
+
+    def old_workers() -> int:
+        return sh("ps -e -o args").count("is shutting down")
+
+    wait_for(HOSTS)
+    streams = []
+    for order, hosts in 3 * [("drain", HOSTS[:-1]), ("undrain", HOSTS)]:
+        streams.append(socket.create_connection(address))
+        streams[-1].sendall(b"POST / HTTP/1.0\r\ncontent-length: 1\r\n\r\n")
+        run(f"gms {order} api", HOSTS[-1])
+        wait_for(hosts)
+    until("a stream to hold a worker", old_workers)
+    began = time.monotonic()
+    until("the end of the old workers", lambda: not old_workers())
+    # The guide allows them 10 s, and these streams would last for 60.
+    assert time.monotonic() - began < 20, "old workers stay as long as their streams"
+
+    with ThreadPoolExecutor(20) as pool:
+        # This leaves idle connections to each host, if nginx keeps any.
+        list(pool.map(ask, range(100)))
+        sh(f"ip link set v{HOSTS[-1]} down")
+        began = time.monotonic()
+        answers = list(pool.map(ask, range(20)))
+    took, failed = time.monotonic() - began, [it for it in answers if " 200 " not in it]
+    assert took < 5 and not failed, f"requests took {took:.0f} s, and {len(failed)} failed"
 
 
 def demand(targets: dict[str, bool]) -> None:
@@ -421,4 +470,4 @@ def hundred() -> None:
 
 
 if __name__ == "__main__":
-    main(__doc__, planned_work, detection, hundred)
+    main(__doc__, planned_work, nginx_under_faults, detection, hundred)
