@@ -44,6 +44,11 @@ mod system {
         Ok(socket2::SockAddr::vsock(cid, port))
     }
 
+    /// Holds back the last packet of the handshake, without which a server does not learn of the connection.
+    pub(crate) fn delay_acknowledgements(socket: &socket2::Socket) {
+        let _ = socket.set_tcp_quickack(false);
+    }
+
     pub(crate) fn set_acl(path: &Path, acl: &[u8]) -> Result<()> {
         rustix::fs::lsetxattr(path, "system.posix_acl_access", acl, XattrFlags::empty())
     }
@@ -159,6 +164,8 @@ mod system {
         fn thread_id() -> Result<i32>;
         fn vsock_address(u32, u32) -> Result<socket2::SockAddr>;
     }
+
+    pub(crate) const fn delay_acknowledgements(_: &socket2::Socket) {}
 
     #[derive(Debug)]
     pub(crate) enum KillTimer {}

@@ -5,6 +5,7 @@
 //!
 //! The *seeds* are the addresses of the voters. Each entry of the seed list is a *seat*, worth one vote.
 
+pub(crate) mod checks;
 mod delta;
 mod roles;
 pub(crate) mod services;
@@ -27,10 +28,11 @@ pub use crate::model::identity::{
     ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name, is_one_host,
 };
 pub use crate::wire::extension::EXTENSION_BYTES_MAX;
+pub use checks::{CheckResult, FailureCause, HEALTH_TAG, RESULT_TAGS, closed_port, failure_cause};
 pub(crate) use delta::Shortened;
 pub use services::{
-    HEALTH_TAG, SERVICE_TAG, SERVICES_MAX, ServiceFault, UNCHECKED_TAG, entry_in, has_service,
-    is_services_tag, named_service, named_services, service_in,
+    SERVICE_TAG, SERVICES_MAX, ServiceFault, entry_in, has_service, is_services_tag, named_service,
+    named_services, service_in,
 };
 
 /// A key and its value.

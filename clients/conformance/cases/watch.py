@@ -110,7 +110,7 @@ def wait_for_address(job: Job, member: Member, port: "int | None") -> None:
 @needs("serving")
 def test_each_service_of_a_host_has_its_own_list_and_address(w: World) -> None:
     services = ("web = { port = 8080 }", "api = { port = 9000 }", "worker = {}")
-    own, host = w.pair(*(word for it in services for word in ("--service", it)))
+    own, host = w.pair("--watch-port=false", *(word for it in services for word in ("--service", it)))
     client = w.client(own)
     web, api, worker = (client.start("serving", name=it) for it in ("web", "api", "worker"))
     wait_for_address(web, host, 8080)
@@ -123,7 +123,7 @@ def test_each_service_of_a_host_has_its_own_list_and_address(w: World) -> None:
 
 @needs("serving")
 def test_the_tag_port_gives_an_address_only_if_it_is_valid(w: World) -> None:
-    own, host = w.pair("--tag", "service=web,port=8080")
+    own, host = w.pair("--tag", "service=web,port=8080", "--watch-port=false")
     job = w.client(own).start("serving", name="web")
     wait_for_address(job, host, 8080)
     for invalid in "0", "65536", "http":

@@ -74,7 +74,7 @@ pub struct Config {
     /// `--durable-schedules`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub durable_schedules: Option<bool>,
-    /// True with `--member-health-cmd`. The command itself may hold secrets.
+    /// True with `--member-health-cmd` or `--member-health-url`. The check itself may hold secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_health_check: Option<bool>,
     /// `--http`

@@ -35,7 +35,9 @@ pub use replies::{
     accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
     problem, ready, renewal, seeds_step, tags_accepted,
 };
-pub use status::{mark_quiet, mark_shown, member, seeds, step_after_why, timing, view, warning};
+pub use status::{
+    OPEN_THE_PORT, mark_quiet, mark_shown, member, seeds, step_after_why, timing, view, warning,
+};
 pub use survey::{SMALL_CLUSTER, Survey};
 
 /// Returns a variant's name as JSON has it.

@@ -264,6 +264,9 @@ pub struct MemberService {
     pub addr: Option<String>,
     /// Whether it serves, or why it does not.
     pub state: Service,
+    /// Set while its port is closed. For example, `nothing listens on 10.0.0.1:8080`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub closed_port: Option<String>,
 }
 
 words! {

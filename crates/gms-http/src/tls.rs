@@ -90,8 +90,8 @@ impl Identity {
         let resolver = Arc::new(SingleCertAndKey::from(Arc::clone(&self.served().certified)));
         // The process's default provider may be another one, or ambiguous, which would panic.
         let config = ServerConfig::builder_with_provider(Arc::new(gms_x509::provider()))
-            .with_safe_default_protocol_versions()
-            .expect("aws-lc-rs supports the default versions");
+            .with_protocol_versions(&[&tokio_rustls::rustls::version::TLS13])
+            .expect("aws-lc-rs supports TLS 1.3");
         // A shared configuration would let clients resume sessions, without checking the certificate.
         Arc::new(config.with_no_client_auth().with_cert_resolver(resolver)).into()
     }

@@ -26,6 +26,9 @@ const EARLY_ENDS: &str = "exit return exec eval kill set trap source .";
 
 /// Refuses a check that can't follow its service. The error names the cure, and not the text, which may hold secrets.
 pub(super) fn refuse(check: &str) -> Result<(), &'static str> {
+    if ["http://", "https://"].iter().any(|scheme| check.trim_start().starts_with(scheme)) {
+        return Err("a URL is no command: set health_url in place of health_cmd");
+    }
     let syntax = shell::syntax(check);
     if ends_in_background(&syntax) {
         return Err("the health check ends with &, so its exit code can get lost: remove the &");
@@ -157,6 +160,7 @@ mod tests {
             ("curl -f URL >/dev/null 2>&1 &", "remove the &"),
             ("cd /srv; curl -f URL || exit 1 & # fast", "remove the &"),
             ("(curl -f URL &)", "remove the &"),
+            ("http://127.0.0.1:8080/", "health_url"),
             ("ps aux | grep shop", "[s]hop"),
             ("ps -ef | grep -c shop &>/dev/null || exit 1", "[s]hop"),
             ("if ps -eo pid,args | grep -qi shop; then true; else false; fi", "[s]hop"),

@@ -65,13 +65,13 @@ pub(crate) fn refuse_ignored_zone(
 
 /// Refuses the details of a member's check without its command. The service would serve unchecked.
 pub(crate) fn refuse_missing_check(settings: &Settings, matches: &ArgMatches) -> Result<(), String> {
-    if matches.contains_id("member_health_cmd") {
+    if short_names::has_check(matches, "member_") {
         return Ok(());
     }
     let mut details = ["interval", "timeout", "fall", "rise"].into_iter();
     match details.find(|detail| is_given(settings, matches, &format!("member-health-{detail}"))) {
         Some(detail) => Err(format!(
-            "member_health_{detail} is set, but no check runs: set member_health_cmd, or remove it"
+            "member_health_{detail} is set, but no check runs: set member_health_cmd or member_health_url, or remove it"
         )),
         None => Ok(()),
     }

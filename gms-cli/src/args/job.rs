@@ -7,6 +7,7 @@ use clap::{Args, value_parser};
 use gms_text::limits;
 use jiff::tz::TimeZone;
 
+use super::health_url::HealthUrl;
 use super::{checks, values};
 use crate::schedule::{self, Expression};
 
@@ -92,6 +93,9 @@ pub(crate) struct HealthArgs {
     /// It also runs while this host waits, so check what the program needs, not the program itself.
     #[arg(long, env = "GMS_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     pub(crate) health_cmd: Option<String>,
+    /// URL that must answer with 200 to 399, in place of that command
+    #[arg(long, env = "GMS_HEALTH_URL", value_name = "URL", value_parser = HealthUrl::parse, hide_short_help = true)]
+    pub(crate) health_url: Option<HealthUrl>,
     /// Time from the start of one check to the next
     #[arg(long, env = "GMS_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]
     pub(crate) health_interval: Duration,
@@ -106,6 +110,23 @@ pub(crate) struct HealthArgs {
     pub(crate) health_rise: u32,
 }
 
+impl HealthArgs {
+    pub(crate) const fn has_check(&self) -> bool {
+        self.health_cmd.is_some() || self.health_url.is_some()
+    }
+
+    /// Refuses a check that can't run. `no_port` is the step for a path, if there is no port to fetch it at.
+    pub(crate) fn refuse(&self, no_port: Option<&str>) -> Result<(), String> {
+        match (&self.health_cmd, &self.health_url, no_port) {
+            (Some(_), Some(_), _) => Err("health_cmd and health_url are both set: remove one".into()),
+            (_, Some(url), Some(step)) if url.host_and_port().is_none() => Err(format!(
+                "health_url is only a path, and has no port to go to: write a whole URL, or {step}"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
 // The same flags for the member itself. They need their own names, because `gms lead` has both checks.
 // Other commands take the short names too: see `short_names`.
 #[derive(Args, Clone, Debug)]
@@ -114,9 +135,15 @@ pub(crate) struct MemberHealthArgs {
     /// Shell command that checks the service on this host
     ///
     /// The member's tag `gms.health` says `passing` or `failing`. A failing member stays in the cluster, and
-    /// keeps its vote and its jobs. `gms members --serving` leaves it out.
+    /// keeps its vote and its jobs. `gms members --serving` leaves it out, and also its named services, unless it
+    /// has the tag `service`.
     #[arg(long, env = "GMS_MEMBER_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     member_health_cmd: Option<String>,
+    /// URL that must answer with 200 to 399, in place of that command
+    ///
+    /// A path, such as /healthz, is fetched at the member's address and its tag `port`.
+    #[arg(long, env = "GMS_MEMBER_HEALTH_URL", value_name = "URL", value_parser = HealthUrl::parse, hide_short_help = true)]
+    member_health_url: Option<HealthUrl>,
     /// Time from the start of one check to the next
     #[arg(long, env = "GMS_MEMBER_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]
     member_health_interval: Duration,
@@ -129,19 +156,24 @@ pub(crate) struct MemberHealthArgs {
     /// Number of passed checks in a row that mark it as passing again
     #[arg(long, env = "GMS_MEMBER_HEALTH_RISE", value_name = "N", default_value = "2", value_parser = value_parser!(u32).range(1..), hide_short_help = true)]
     member_health_rise: u32,
+    /// Take a service out while its port is closed
+    ///
+    /// It applies to the tags `service` and `port`, and to each named service that does not set it. Turn it off where
+    /// other hosts reach a port that this host can't.
+    #[arg(long, env = "GMS_WATCH_PORT", value_name = "BOOL", num_args = 0..=1, default_value = "true", default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new(), hide_possible_values = true, hide_short_help = true)]
+    pub(crate) watch_port: bool,
 }
 
 impl MemberHealthArgs {
-    /// Returns the command and its settings, if the member has a check.
-    pub(crate) fn check(&self) -> Option<(String, HealthArgs)> {
-        let settings = HealthArgs {
+    pub(crate) fn health(&self) -> HealthArgs {
+        HealthArgs {
             health_cmd: self.member_health_cmd.clone(),
+            health_url: self.member_health_url.clone(),
             health_interval: self.member_health_interval,
             health_timeout: self.member_health_timeout,
             health_fall: self.member_health_fall,
             health_rise: self.member_health_rise,
-        };
-        Some((self.member_health_cmd.clone()?, settings))
+        }
     }
 }
 

@@ -119,11 +119,11 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         }
         // `--check` starts nothing, so it accepts any flags.
         _ if name == "cron" && matches.get_flag("check") => None,
-        _ if flag.starts_with("health-") && !matches.contains_id("health_cmd") => {
-            Some(format!("--{flag} needs --health-cmd"))
+        _ if flag.starts_with("health-") && !super::short_names::has_check(matches, "") => {
+            Some(format!("--{flag} needs --health-cmd or --health-url"))
         }
-        _ if flag.starts_with("member-health-") && !matches.contains_id("member_health_cmd") => {
-            Some(format!("--{flag} needs --member-health-cmd"))
+        _ if flag.starts_with("member-health-") && !super::short_names::has_check(matches, "member_") => {
+            Some(format!("--{flag} needs --member-health-cmd or --member-health-url"))
         }
         // The last rule is about `--at`, which `gms run` lacks.
         _ if name == "run" => None,

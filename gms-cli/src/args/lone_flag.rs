@@ -8,9 +8,11 @@ use super::usage::sentence;
 
 /// Has clap parse the values, so that it says the same as on the command line.
 pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
-    if is_check(arg) {
-        // clap would quote the command, and status shows the error of a reload to all.
-        super::checks::refuse(&values.concat())?;
+    // clap would quote the command or URL, and status shows the error of a reload to all.
+    match arg.get_long().unwrap_or_default().trim_start_matches("member-") {
+        "health-cmd" => super::checks::refuse(&values.concat())?,
+        "health-url" => drop(super::health_url::HealthUrl::parse(&values.concat())?),
+        _ => {}
     }
     if arg.get_long() == Some(SERVICE) {
         return values.iter().try_for_each(|text| services::parse(text).map(drop));
@@ -18,10 +20,6 @@ pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
     let arg = detached(arg).env(Resettable::Reset);
     let lone = Command::new("gms").no_binary_name(true).arg(with_default(arg, values));
     lone.try_get_matches_from::<_, &str>([]).map(drop).map_err(sentence)
-}
-
-fn is_check(arg: &Arg) -> bool {
-    arg.get_long().is_some_and(|flag| flag.ends_with("health-cmd"))
 }
 
 /// The flag without its rules about other flags, whose absence clap takes for a bug.

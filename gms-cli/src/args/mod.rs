@@ -10,6 +10,7 @@ mod demo;
 mod diagram;
 pub(crate) mod environment;
 mod habits;
+pub(crate) mod health_url;
 mod job;
 mod keys;
 mod lead;

@@ -24,7 +24,7 @@ Example:
   gms run --name a --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3
 
 `gms keygen` makes the key file. Copy it to all members.
-With --health-cmd COMMAND, the member list also says whether your service works.
+With --service 'web.port = 8080', the list also says whether your service works.
 For only a list, as with serf: --members-only --cluster NAME --join any:HOST
 These are the flags that most people need. `gms run --help` shows all.";
 
@@ -153,11 +153,11 @@ pub(crate) struct RunArgs {
     pub(crate) member: MemberArgs,
     #[command(flatten)]
     pub(crate) service: MemberHealthArgs,
-    /// A service of this host, such as `web = { port = 8080, health_cmd = "curl -fsS localhost:8080" }`
+    /// A service of this host, such as `web = { port = 8080, health_url = "/healthz" }`
     ///
     /// Repeat the flag for each service, or give each a line. In gms.toml, write tables such as `[service.web]`, which a
-    /// reload applies. A service may also have `health_interval`, `health_timeout`, `health_fall` and `health_rise`.
-    /// `gms members --serving --tag service=web` finds it. The member's own check does not affect it.
+    /// reload applies. A service may also have `health_cmd`, `health_interval`, `health_timeout`, `health_fall`,
+    /// `health_rise` and `watch_port`. It serves while its port is not closed, its checks pass, and nobody has drained it.
     #[arg(
         long = "service",
         env = "GMS_SERVICE",

@@ -14,18 +14,29 @@ use serde::Deserialize;
 use toml::{Spanned, Table, Value};
 
 use super::HealthArgs;
+use super::health_url::HealthUrl;
 use super::usage::sentence;
 
 /// The flag that a file sets with tables.
 pub(crate) const SERVICE: &str = "service";
-const SHAPE: &str = r#"write NAME = { port = 8080, health_cmd = "COMMAND" }"#;
-const SETTINGS: &str = "port, health_cmd, health_interval, health_timeout, health_fall and health_rise";
+const SHAPE: &str = r#"write NAME = { port = 8080, health_url = "/healthz" }"#;
+const SETTINGS: &str =
+    "port, watch_port, health_url, health_cmd, health_interval, health_timeout, health_fall and health_rise";
 
 /// The settings of one service.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct ServiceSettings {
-    pub(crate) service: NamedService,
+    pub(crate) name: String,
+    pub(crate) port: Option<u16>,
+    /// `None` leaves it to the member's setting.
+    pub(crate) watch_port: Option<bool>,
     pub(crate) health: HealthArgs,
+}
+
+impl ServiceSettings {
+    pub(crate) fn service(&self) -> NamedService {
+        self.port.into_iter().fold(NamedService::new(&self.name), NamedService::port)
+    }
 }
 
 /// The services in one value of the flag.
@@ -64,37 +75,34 @@ fn read(name: &str, settings: &Value) -> Result<ServiceSettings, String> {
 }
 
 fn read_table(name: &str, settings: &Table) -> Result<ServiceSettings, String> {
-    let mut service = NamedService::new(name);
+    let (mut port, mut watch_port) = (None, None);
     let mut flags = Vec::new();
     for (key, value) in settings {
-        match (key.replace('_', "-").as_str(), value) {
-            ("port", value) => service = service.port(port(value)?),
-            ("health-cmd", Value::String(text)) => {
-                // clap would quote the command.
-                flags.push(format!("--health-cmd={}", super::job::shell_command(text)?));
-            }
-            ("health-cmd", _) => return Err(format!("{key} is one shell command in quotes")),
-            (flag @ ("health-interval" | "health-timeout" | "health-fall" | "health-rise"), value) => {
-                let text = value.as_str().map_or_else(|| value.to_string(), String::from);
-                flags.push(format!("--{flag}={text}"));
-            }
+        // Templates often put quotes around each value.
+        let text = value.as_str().map_or_else(|| value.to_string(), String::from);
+        let flag = key.replace('_', "-");
+        // clap would quote a command or a URL, so those are checked here.
+        match flag.as_str() {
+            "port" => port = Some(text.parse().map_err(|_| ServiceFault::Port.to_string())?),
+            "watch-port" => watch_port = Some(text.parse().map_err(|_| format!("{key} is true or false"))?),
+            "health-cmd" if value.is_str() => drop(super::job::shell_command(&text)?),
+            "health-cmd" => return Err(format!("{key} is one shell command in quotes")),
+            "health-url" => drop(HealthUrl::parse(&text).map_err(|why| format!("{key}: {why}"))?),
+            "health-interval" | "health-timeout" | "health-fall" | "health-rise" => {}
             _ => return Err(unknown(key)),
+        }
+        if flag.starts_with("health-") {
+            flags.push(format!("--{flag}={text}"));
         }
     }
     let health = health_of(&flags)?;
-    if health.health_cmd.is_some() {
-        service = service.reports_health();
-    } else if !flags.is_empty() {
-        return Err("it has settings of a check, but no health_cmd: add that".into());
+    health.refuse(port.is_none().then_some("add the port"))?;
+    if !health.has_check() && !flags.is_empty() {
+        return Err("it has settings of a check, but no health_cmd or health_url: add one".into());
     }
-    service.check().map_err(|fault| fault.to_string())?;
-    Ok(ServiceSettings { service, health })
-}
-
-fn port(value: &Value) -> Result<u16, String> {
-    // Templates often put quotes around each value.
-    let number = value.as_str().map_or_else(|| value.to_string(), String::from);
-    number.parse().map_err(|_| ServiceFault::Port.to_string())
+    let settings = ServiceSettings { name: name.into(), port, watch_port, health };
+    settings.service().check().map_err(|fault| fault.to_string())?;
+    Ok(settings)
 }
 
 fn health_of(flags: &[String]) -> Result<HealthArgs, String> {
@@ -123,11 +131,11 @@ mod tests {
         let file = "[service.web]\nport = 8080\nhealth_cmd = \"\"\"\ntest \"a,b\"\ntrue\"\"\"\nhealth-interval = '2s'\n[service.worker]\n";
         let values = values_in(file).unwrap();
         let ServiceList(services) = parse(&values.join("\n")).unwrap();
-        assert_eq!(services[0].service, NamedService::new("web").port(8080).reports_health());
+        assert_eq!(services[0].service(), NamedService::new("web").port(8080));
         assert_eq!(services[0].health.health_cmd.as_deref(), Some("test \"a,b\"\ntrue"));
         assert_eq!(services[0].health.health_interval, Duration::from_secs(2));
         assert_eq!(services[0].health.health_rise, 2);
-        assert_eq!(services[1].service, NamedService::new("worker"));
+        assert_eq!(services[1].service(), NamedService::new("worker"));
         let (offset, _) = values_in(&format!("{file}port = 0")).unwrap_err();
         assert_eq!(&file[offset..], "worker]\n");
     }
@@ -145,6 +153,11 @@ mod tests {
             ("web.health_cmd = true", "one shell command"),
             ("web.health_cmd = ''", "would always pass"),
             ("web.health_cmd = 'check s3cret &'", "ends with &"),
+            ("web.health_cmd = 'https://host/s3cret'", "set health_url"),
+            ("web.health_url = 's3cret'", "write a path"),
+            ("web.health_url = '/s3cret'", "add the port"),
+            ("web = { health_cmd = 's3cret', health_url = 'http://s3cret' }", "both set"),
+            ("web.watch_port = 'never'", "true or false"),
             ("web.health_fall = 2", "no health_cmd"),
             ("web = { health_cmd = 'check s3cret', health_fall = 0 }", "health_fall"),
             ("web = { health_cmd = 'check s3cret', health_interval = 5 }", "health_interval"),

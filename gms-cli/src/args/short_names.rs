@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 
-use clap::Command;
+use clap::{ArgMatches, Command};
 
 use super::environment;
 use super::settings::Settings;
@@ -18,7 +18,8 @@ pub(super) fn for_chosen(root: Command, args: &[OsString], settings: &Settings) 
     let chosen = args.get(1).and_then(|name| WITH_ONE_CHECK.into_iter().find(|it| name == it));
     let Some(chosen) = chosen else { return root };
     let is_check_flag = |arg: &OsString| {
-        matches!(arg.to_string_lossy().split('=').next(), Some("--health-cmd" | "--member-health-cmd"))
+        let arg = arg.to_string_lossy().replace("--member-", "--");
+        matches!(arg.split('=').next(), Some("--health-cmd" | "--health-url"))
     };
     let has_flag = args.iter().any(is_check_flag);
     let has_variable = |flag: &str| environment::is_set(variable(flag));
@@ -46,8 +47,15 @@ pub(crate) fn fall_back(
 pub(crate) fn stand_in(long: &str, has_flag: bool, is_given: impl Fn(&str) -> bool) -> Option<String> {
     let detail = long.strip_prefix("member-health-")?;
     // With two checks, the short settings describe that of the jobs.
-    let has_two_checks = is_given("health-cmd") && (has_flag || is_given("member-health-cmd"));
+    let has_check =
+        |owner: &str| ["cmd", "url"].iter().any(|kind| is_given(&format!("{owner}health-{kind}")));
+    let has_two_checks = has_check("") && (has_flag || has_check("member-"));
     (!has_two_checks && !is_given(long)).then(|| format!("health-{detail}"))
+}
+
+/// Whether the job has a check, or with the prefix `member_` the member.
+pub(super) fn has_check(matches: &ArgMatches, prefix: &str) -> bool {
+    ["cmd", "url"].iter().any(|kind| matches.contains_id(&format!("{prefix}health_{kind}")))
 }
 
 pub(crate) fn variable(flag: &str) -> String {

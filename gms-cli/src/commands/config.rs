@@ -21,7 +21,9 @@ use crate::args::settings::{
 use crate::args::usage::sentence;
 use crate::args::{ConfigArgs, ConfigCommand, ConfigFileArgs, RunArgs, conflicts, short_names};
 use crate::blocking::Background;
-use crate::daemon::run::{check_access, check_addresses, check_bounds, short_join, take_private_files};
+use crate::daemon::run::{
+    check_access, check_addresses, check_bounds, check_services, short_join, take_private_files,
+};
 use crate::exit::{Code, Failure};
 use crate::schedule::Expression;
 use crate::{output, package};
@@ -31,7 +33,7 @@ const SERVICE_TEMPLATE: &str = "
 # A table for each service of this host. All other settings must stand above the first.
 # [service.web]
 # port = 8080
-# health_cmd = \"curl -fsS http://127.0.0.1:8080/\"
+# health_url = \"/healthz\"
 ";
 
 pub(crate) fn command(args: &ConfigArgs) -> Result<Code, Failure> {
@@ -131,8 +133,10 @@ fn check_settings(
     wrong.extend(check_bounds(&args).err().map(|failure| failure.sentence));
     if !skip_files {
         let runtime = Background::start()?;
-        let both = futures_util::future::join(check_addresses(&args), short_join(&args));
-        let (address_check, few_voters) = runtime.handle.block_on(both);
+        let all =
+            futures_util::future::join3(check_addresses(&args), short_join(&args), check_services(&args));
+        let (address_check, few_voters, closed_ports) = runtime.handle.block_on(all);
+        closed_ports.iter().for_each(|closed| output::warn(&format!("{file}: {closed}")));
         // A name server that hangs must not hold the end.
         runtime.stop(Duration::ZERO);
         if let Some(advice) = few_voters {

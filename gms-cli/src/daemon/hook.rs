@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::guard::{self, Awaited};
 
 /// How much is kept of each stream that a hook prints to.
-const OUTPUT_BYTES_MAX: u64 = 500;
+pub(super) const OUTPUT_BYTES_MAX: u16 = 500;
 /// A timeout passes in this many steps. A stall of `gms` uses up only one, however long it is.
 const TIMEOUT_STEPS: u32 = 10;
 /// How often to poll for the end of a process group that may go on.
@@ -114,7 +114,7 @@ impl Hook<'_> {
 }
 
 /// Sleeps for longer if `gms` stands still meanwhile. The hook may have been frozen with it, or waited at a full pipe.
-async fn sleep_while_awake(time: Duration) {
+pub(super) async fn sleep_while_awake(time: Duration) {
     for _ in 0..TIMEOUT_STEPS {
         sleep(time / TIMEOUT_STEPS).await;
     }
@@ -132,7 +132,7 @@ async fn feed(stdin: &mut Option<ChildStdin>, input: Option<&str>) -> Infallible
 
 async fn read_start(pipe: Option<impl AsyncRead + Unpin>, start: &mut Vec<u8>) -> Infallible {
     if let Some(mut pipe) = pipe {
-        let _ = (&mut pipe).take(OUTPUT_BYTES_MAX).read_to_end(start).await;
+        let _ = (&mut pipe).take(OUTPUT_BYTES_MAX.into()).read_to_end(start).await;
         // Yielding lets the timeout end a hook that writes without end.
         while pipe.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {
             tokio::task::yield_now().await;

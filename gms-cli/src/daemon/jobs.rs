@@ -26,7 +26,7 @@ mod thread;
 mod transcript;
 
 pub(crate) use crate::exit::no_thread;
-pub(super) use health::{Checker, Subject};
+pub(super) use health::{Check, Checker, Port, Subject};
 pub(crate) use job::Job;
 pub(crate) use lead::Lead;
 pub(crate) use task::{Account, CronFile, FileState, Roster, Source, Task};

@@ -7,7 +7,7 @@ use std::io::IsTerminal as _;
 
 use gms_api::internal::is_personal_seat;
 use gms_api::{Certificates, Keys, Member, MemberStatus, Seeds, Service, State, Tags, View, Voters};
-use gms_core::member::{HEALTH_TAG, UNCHECKED_TAG, is_services_tag};
+use gms_core::member::{RESULT_TAGS, is_services_tag};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{Paint, Tone};
@@ -232,7 +232,7 @@ pub(crate) fn services_cell(member: &Member, layout: Layout) -> String {
 /// The cell `TAGS` on a terminal. It omits the result of the health check, which `STATUS` shows.
 pub(crate) fn tags_cell(member: &Member) -> String {
     let mut tags = member.tags.clone();
-    tags.retain(|key, _| key != HEALTH_TAG && key != UNCHECKED_TAG);
+    tags.retain(|key, _| !RESULT_TAGS.contains(&key.as_str()));
     tags_text(&tags, "-")
 }
 

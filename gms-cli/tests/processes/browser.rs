@@ -342,7 +342,8 @@ fn the_page_shows_voters_and_spares() {
 #[ignore = "needs chromedriver"]
 fn the_page_shows_the_services() {
     let browser = Browser::start();
-    let services = ["--service", "web.port = 80", "--service", "redis.health_cmd = 'false'"];
+    let services =
+        ["--service", "web = { port = 80, watch_port = false }", "--service", "redis.health_cmd = 'false'"];
     let member = Member::start_at("a", &free_addr(), &[], &services);
     browser.open(&format!("http://{}/", member.http));
     browser.wait_text("verdict", "text.startsWith('Degraded: redis serves nowhere')");

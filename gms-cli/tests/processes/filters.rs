@@ -7,7 +7,12 @@ const NO_MATCH: &str = "no member has the tag service=wbe: the values of service
 
 /// Starts `a` for the service `my web`, and `b` for `db`.
 fn two_services() -> [Member; 2] {
-    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=my web,port=8080"]);
+    let a = Member::start_at(
+        "a",
+        &free_addr(),
+        &[],
+        &["--tag", "service=my web,port=8080", "--watch-port=false"],
+    );
     let b = Member::start_at("b", &free_addr(), &[&a.addr], &["--tag", "service=db"]);
     wait_one_view([&a, &b].into_iter());
     [a, b]
@@ -50,9 +55,17 @@ fn a_filter_works_or_is_refused_on_every_route() {
 #[test]
 fn filters_know_the_named_services() {
     let dir = TempDir::new().unwrap();
-    let file = dir.write("gms.toml", "tag = 'http=9'\n[service.cache]\nport = 6379\n[service.worker]");
+    let file = dir.write(
+        "gms.toml",
+        "tag = 'http=9'\n[service.cache]\nport = 6379\nwatch_port = false\n[service.worker]",
+    );
     let a = Member::start_at("a", &free_addr(), &[], &["--config", &file]);
-    let b = Member::start_at("b", &free_addr(), &[&a.addr], &["--tag", "service=web,port=8080"]);
+    let b = Member::start_at(
+        "b",
+        &free_addr(),
+        &[&a.addr],
+        &["--tag", "service=web,port=8080", "--watch-port=false"],
+    );
     wait_one_view([&a, &b].into_iter());
     for (query, port) in [("service=cache", ":6379"), ("service=web", ":8080"), ("http=9", ":9")] {
         let targets = a.get(&format!("/v1/sd?tag={query}"));
@@ -105,7 +118,12 @@ fn a_filter_without_a_match_says_what_there_is() {
 fn a_tag_means_the_same_everywhere_or_is_refused() {
     const RUN: &str = "run --bind 127.0.0.1:0 --http 127.0.0.1:0";
     let dir = TempDir::new().unwrap();
-    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,token=abc==,port=8080"]);
+    let a = Member::start_at(
+        "a",
+        &free_addr(),
+        &[],
+        &["--tag", "service=web,token=abc==,port=8080", "--watch-port=false"],
+    );
     wait_one_view([&a].into_iter());
     for (tags, why) in [("owner=cn=ops,ou=it", "comma ends a tag"), ("a=1,a=2", "one for each key")] {
         dir.write("file.toml", format!("tag = ['{tags}']"));

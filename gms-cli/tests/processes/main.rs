@@ -28,6 +28,7 @@ mod filters;
 mod followers;
 mod full_disk;
 mod health;
+mod health_url;
 mod input;
 mod jobs;
 mod journal;
@@ -38,6 +39,7 @@ mod operate;
 mod outages;
 mod outside;
 mod permissions;
+mod ports;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

@@ -6,7 +6,9 @@ use crate::support::*;
 /// A table for a service whose check passes while the file `HOST.NAME` exists.
 fn table(dir: &TempDir, host: &str, name: &str, port: u16) -> String {
     let file = dir.file(&format!("{host}.{name}"));
-    format!("[service.{name}]\nport = {port}\nhealth_cmd = 'test -e {file}'\nhealth_interval = '50ms'\n")
+    format!(
+        "[service.{name}]\nport = {port}\nwatch_port = false\nhealth_cmd = 'test -e {file}'\nhealth_interval = '50ms'\n"
+    )
 }
 
 /// Starts a host whose services `web` and `redis` work.
@@ -19,14 +21,14 @@ fn host(dir: &TempDir, name: &str, bind: &str, join: &[&str], more: &[&str]) -> 
     Member::start_at(name, bind, join, &[&["--config", &file], more].concat())
 }
 
-fn follow(dir: &TempDir, member: &Member, service: &str) -> Guard {
+pub(crate) fn follow(dir: &TempDir, member: &Member, service: &str) -> Guard {
     let line = format!("members --watch --json --serving --tag service={service} --at {}", member.http);
     follower(dir, service, &line)
 }
 
 /// Waits until the services of the member `name` have these states, as `member` sees them.
 #[track_caller]
-fn wait_states(member: &Member, name: &str, wanted: &str) {
+pub(crate) fn wait_states(member: &Member, name: &str, wanted: &str) {
     let states = || {
         let (_, answer) = member.http(&format!("GET /v1/members/{name}"), "");
         let services = answer["services"].as_array().cloned().unwrap_or_default();
@@ -156,7 +158,10 @@ fn a_drain_waits_for_a_service_that_is_declared_later() {
 fn a_container_names_its_services_in_a_variable() {
     let mut command =
         gms(&words("run --json --name a --bind 127.0.0.1:0 --http 127.0.0.1:0 --tag service=db"));
-    command.env("GMS_SERVICE", "web = { port = 80, health_cmd = 'true' }\nworker.health_cmd = 'false'");
+    command.env(
+        "GMS_SERVICE",
+        "web = { port = 80, watch_port = false, health_cmd = 'true' }\nworker.health_cmd = 'false'",
+    );
     let a = Member::spawn("a", command);
     wait_states(&a, "a", "db=serving web=serving worker=failing");
     says(&mut ask(&a, "drain db"), 1, "has no drain of its own");
@@ -168,7 +173,7 @@ fn a_container_names_its_services_in_a_variable() {
 
 #[test]
 fn the_short_form_drains_by_its_name() {
-    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,port=80"]);
+    let a = Member::start_at("a", &free_addr(), &[], &["--tag", "service=web,port=80", "--watch-port=false"]);
     eventually(&mut ask(&a, "drain web --wait"), 0, "a has no work left");
     wait_states(&a, "a", "web=draining");
     says(&mut ask(&a, "undrain web"), 0, "");

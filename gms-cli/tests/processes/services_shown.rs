@@ -7,7 +7,9 @@ use crate::support::*;
 /// A service that passes its check unless the file `NAME.down` exists.
 fn checked(dir: &TempDir, name: &str) -> String {
     let check = format!("test ! -e {}", dir.file(&format!("{name}.down")));
-    format!("[service.{name}]\nport = 80\nhealth_cmd = '{check}'\nhealth_interval = '100ms'\n")
+    format!(
+        "[service.{name}]\nport = 80\nwatch_port = false\nhealth_cmd = '{check}'\nhealth_interval = '100ms'\n"
+    )
 }
 
 fn start(dir: &TempDir, name: &str, join: &[&str], services: &str) -> Member {

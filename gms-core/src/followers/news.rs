@@ -3,7 +3,8 @@
 //! The library's log and the API's events both tell of checks, drains and services. Both get them here, so they agree.
 
 use crate::member::Member;
-use crate::member::services::{HEALTH_TAG, NamedService, named_services};
+use crate::member::checks::{HEALTH_TAG, failure_cause};
+use crate::member::services::{NamedService, named_services};
 
 use super::serving::Service;
 
@@ -56,14 +57,15 @@ impl ServiceNews {
         matches!(self, Self::Drained | Self::Undrained)
     }
 
-    /// Says that this has happened to `service` on `member`.
-    pub fn sentence(self, member: &str, service: &str) -> String {
+    /// Says that this has happened to `service` on `member`. A failure may have a [`cause`](failure_cause).
+    pub fn sentence(self, member: &str, service: &str, cause: Option<&str>) -> String {
         let subject = format!("{service} on {member}");
         match self {
             Self::Added => format!("{member} has added the service {service}"),
             Self::Removed => format!("{member} has removed the service {service}"),
             Self::NewPort => format!("{subject} has another port"),
             Self::Passing => format!("{subject} passes its health check"),
+            Self::Failing if let Some(cause) = cause => format!("{subject} is out: {cause}"),
             Self::Failing => format!("{subject} fails its health check"),
             Self::DownInDrain => format!("{subject} is down during its drain"),
             Self::Drained => format!("{subject} drains, so it gets no requests"),
@@ -72,13 +74,14 @@ impl ServiceNews {
     }
 }
 
-/// Returns what has happened to a member's named services between its `old` and its `new` record, with their names.
-pub fn service_news(old: &Member, new: &Member) -> Vec<(String, ServiceNews)> {
+/// Returns what has happened to a member's named services between its `old` and its `new` record, with their names,
+/// and the causes of failures.
+pub fn service_news(old: &Member, new: &Member) -> Vec<(String, ServiceNews, Option<String>)> {
     let before = named_services(&old.tags);
     let after = named_services(&new.tags);
     let mut all = Vec::new();
     for service in &after {
-        let mut tell = |news| all.push((service.name.clone(), news));
+        let mut tell = |news| all.push((service.name.clone(), news, None));
         let Some(former) = before.iter().find(|it| it.name == service.name) else {
             tell(ServiceNews::Added);
             continue;
@@ -92,11 +95,12 @@ pub fn service_news(old: &Member, new: &Member) -> Vec<(String, ServiceNews)> {
         }
         let entry = service.entry(new);
         if let Some(passes) = new_check_result(&former.entry(old), &entry) {
-            tell(ServiceNews::of_check(passes, entry.drains));
+            let news = ServiceNews::of_check(passes, entry.drains);
+            all.push((service.name.clone(), news, failure_cause(&entry)));
         }
     }
     let is_removed = |former: &NamedService| after.iter().all(|it| it.name != former.name);
-    all.extend(before.into_iter().filter(is_removed).map(|it| (it.name, ServiceNews::Removed)));
+    all.extend(before.into_iter().filter(is_removed).map(|it| (it.name, ServiceNews::Removed, None)));
     all
 }
 
@@ -110,9 +114,15 @@ pub fn new_check_result(old: &Member, new: &Member) -> Option<bool> {
 }
 
 /// Says that the own health check of the member `name` has a new result. `service` is its tag of that name.
-pub fn check_result(name: &str, service: Option<&str>, passes: bool, drains: bool) -> String {
+pub fn check_result(
+    name: &str,
+    service: Option<&str>,
+    passes: bool,
+    drains: bool,
+    cause: Option<&str>,
+) -> String {
     if let Some(service) = service.filter(|it| !it.is_empty()) {
-        return ServiceNews::of_check(passes, drains).sentence(name, service);
+        return ServiceNews::of_check(passes, drains).sentence(name, service, cause);
     }
     match (passes, drains) {
         (true, _) => format!("{name} passes its health check"),

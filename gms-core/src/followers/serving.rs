@@ -21,9 +21,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::services::{
-    HEALTH_TAG, SERVICE_TAG, UNCHECKED_TAG, entry_in, named_service, named_services,
-};
+use crate::member::checks::CheckResult;
+use crate::member::services::{SERVICE_TAG, entry_in, named_service, named_services};
 use crate::member::tags::explain_no_match;
 use crate::member::{Member, MemberId};
 use crate::model::identity::is_one_host;
@@ -89,10 +88,10 @@ impl Service {
 
     /// Returns what the member's health check alone says.
     pub fn of_check(member: &Member) -> Self {
-        match member.tag(HEALTH_TAG) {
-            Some("failing") if member.tag(UNCHECKED_TAG).is_some() => Self::Unchecked,
-            Some("failing") => Self::Failing,
-            _ => Self::Serving,
+        match CheckResult::in_tags(&member.tags) {
+            CheckResult::Passing => Self::Serving,
+            CheckResult::Unchecked => Self::Unchecked,
+            CheckResult::Failing(_) => Self::Failing,
         }
     }
 
@@ -251,7 +250,9 @@ impl Ledger {
             let recorded = Service::of(it, &[]);
             recorded == Service::Serving || recorded.is_advice()
         };
-        let kept = pool.clone().filter(|it| has_no_order(it) && keys.contains(&service_key(it)));
+        let is_new = |it: &Member| former.iter().any(|former| former.has_served_otherwise(it));
+        let kept =
+            pool.clone().filter(|it| has_no_order(it) && keys.contains(&service_key(it)) && !is_new(it));
         choice.members.extend(kept.cloned());
         if !choice.members.is_empty() {
             let states: BTreeSet<&str> = choice.members.iter().map(|it| state(it).into()).collect();

@@ -16,6 +16,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::checks::{CheckResult, RESULT_TAGS};
 use super::{Member, TAG_VALUE_BYTES_MAX, TAGS_MAX, Tag};
 
 /// Most named services of one member.
@@ -26,11 +27,6 @@ const NAME_BYTES_MAX: usize = 32;
 /// The tag with the name of a service.
 pub const SERVICE_TAG: &str = "service";
 const PORT_TAG: &str = "port";
-/// The tag in which a member publishes the result of its health check: `passing` or `failing`.
-pub const HEALTH_TAG: &str = "gms.health";
-/// Marks a `failing` that only stands for a missing first result. It is a tag of its own, because
-/// 0.2.0 reads it so.
-pub const UNCHECKED_TAG: &str = "gms.unchecked";
 /// The first tag with named services. The next ones end in `.2`, `.3` and so on.
 const NAMED_TAG: &str = "gms.services";
 
@@ -39,16 +35,11 @@ const NAMED_TAG: &str = "gms.services";
 pub struct NamedService {
     pub(crate) name: String,
     pub(crate) port: Option<u16>,
+    /// The result of its own checks.
     pub(crate) check: CheckResult,
+    /// The result that counts instead, because of the check of its host.
+    overruled: Option<CheckResult>,
     pub(crate) drains: bool,
-}
-
-/// What a service's health check says. A service without a check passes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum CheckResult {
-    Passing,
-    Failing,
-    Unchecked,
 }
 
 /// Why a member can't have a service.
@@ -87,7 +78,7 @@ impl NamedService {
     ///
     /// The name has 1 to 32 ASCII letters, digits, `-` or `_`, and begins with a letter or digit.
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into(), port: None, check: CheckResult::Passing, drains: false }
+        Self { name: name.into(), port: None, check: CheckResult::Passing, overruled: None, drains: false }
     }
 
     /// Sets the port, which followers get in the tag `port` and from [`Member::service_addr`].
@@ -130,13 +121,9 @@ impl NamedService {
         if self.port == Some(0) { Err(ServiceFault::Port) } else { Ok(()) }
     }
 
-    fn word(&self) -> String {
+    fn word(&self, host: CheckResult) -> String {
         let port = self.port.map_or_default(|port| port.to_string());
-        let check = match self.check {
-            CheckResult::Passing => 'p',
-            CheckResult::Failing => 'f',
-            CheckResult::Unchecked => 'u',
-        };
+        let check = char::from(self.check.letter(host));
         let drain = if self.drains { 'd' } else { '-' };
         format!("{}:{port}:{check}{drain}", self.name)
     }
@@ -150,28 +137,21 @@ impl NamedService {
             number => Some(number.parse().ok()?),
         };
         let [check, drain] = *parts.next()?.as_bytes().first_chunk()?;
-        let check = match check {
-            b'p' => CheckResult::Passing,
-            b'u' => CheckResult::Unchecked,
-            _ => CheckResult::Failing,
-        };
-        let service = Self { name, port, check, drains: drain != b'-' };
+        let (check, counted) = CheckResult::of_letter(check);
+        let overruled = (counted != check).then_some(counted);
+        let service = Self { name, port, check, overruled, drains: drain != b'-' };
         service.check().is_ok().then_some(service)
     }
 
     /// Returns the tags of this service's entry, given those of its member.
     pub fn entry_tags(&self, tags: &[Tag]) -> Vec<Tag> {
-        let of_short_form = [SERVICE_TAG, PORT_TAG, HEALTH_TAG, UNCHECKED_TAG];
-        let of_host =
-            tags.iter().filter(|(key, _)| !is_services_tag(key) && !of_short_form.contains(&&**key));
+        let is_of_short_form =
+            |key: &str| [SERVICE_TAG, PORT_TAG].contains(&key) || RESULT_TAGS.contains(&key);
+        let of_host = tags.iter().filter(|(key, _)| !is_services_tag(key) && !is_of_short_form(key));
         let mut entry = Vec::from_iter(of_host.cloned());
         entry.push((SERVICE_TAG.into(), self.name.clone()));
         entry.extend(self.port.map(|port| (PORT_TAG.into(), port.to_string())));
-        let health = if self.check == CheckResult::Passing { "passing" } else { "failing" };
-        entry.push((HEALTH_TAG.into(), health.into()));
-        if self.check == CheckResult::Unchecked {
-            entry.push((UNCHECKED_TAG.into(), "true".into()));
-        }
+        entry.extend(self.overruled.unwrap_or(self.check).tags());
         entry
     }
 
@@ -241,6 +221,9 @@ pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<V
     if services.len() > SERVICES_MAX {
         return Err(ServiceFault::TooMany);
     }
+    // With the tag `service`, the member's check is that of one service. Without it, it is the host's.
+    let has_short_form = service_in(tags).is_some_and(|name| !name.is_empty());
+    let host = if has_short_form { CheckResult::Passing } else { CheckResult::in_tags(tags) };
     let mut values: Vec<String> = Vec::new();
     for (index, service) in services.iter().enumerate() {
         service.check()?;
@@ -248,7 +231,7 @@ pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<V
         if is_repeated || service_in(tags) == Some(service.name()) {
             return Err(ServiceFault::Twice);
         }
-        let word = service.word();
+        let word = service.word(host);
         match values.last_mut().filter(|value| value.len() + 1 + word.len() <= TAG_VALUE_BYTES_MAX) {
             Some(value) => value.extend([" ", &word]),
             None => values.push(word),
@@ -261,6 +244,18 @@ pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<V
     let keys = std::iter::once(NAMED_TAG.to_owned()).chain((2..).map(|n| format!("{NAMED_TAG}.{n}")));
     all.extend(keys.zip(values));
     Ok(all)
+}
+
+/// Returns the tags with which a member starts, given its `own`.
+#[cfg(feature = "runtime")]
+pub(crate) fn first_tags(own: &[Tag], services: &[NamedService]) -> Result<Vec<Tag>, ServiceFault> {
+    if own.iter().any(|(key, _)| is_services_tag(key)) {
+        return Err(ServiceFault::ReservedTag);
+    }
+    // Without room for this tag, a missing first result looks like a failure.
+    let needed = Vec::from_iter(own.iter().filter(|(key, _)| key != super::checks::UNCHECKED_TAG).cloned());
+    let all = with_services(own, services).ok().filter(|all| all.len() <= TAGS_MAX);
+    all.map_or_else(|| with_services(&needed, services), Ok)
 }
 
 impl Member {
@@ -317,6 +312,29 @@ mod tests {
     }
 
     #[test]
+    //= docs/protocol.md#fd-45
+    fn the_check_of_a_host_counts_for_its_services() {
+        let failing = NamedService { check: CheckResult::Failing(None), ..NamedService::new("api") };
+        let mut services = vec![NamedService::new("web"), failing];
+        for (own, words, result) in [
+            (
+                "gms.health=failing,gms.unchecked=true",
+                "web::w- api::f-",
+                "gms.health=failing,gms.unchecked=true",
+            ),
+            ("gms.health=failing", "web::h- api::f-", "gms.health=failing,gms.cause=host"),
+            ("gms.health=failing,service=db", "web::p- api::f-", "gms.health=passing"),
+            ("gms.health=failing", "web::h- api::f-", "gms.health=failing,gms.cause=host"),
+            ("gms.health=passing", "web::p- api::f-", "gms.health=passing"),
+        ] {
+            let host = member(with_services(&tags(own), &services).unwrap());
+            assert_eq!(host.tag(NAMED_TAG), Some(words));
+            assert_eq!(entry_in(&host, &tags("service=web")).unwrap().tags[1..], tags(result));
+            services = named_services(&host.tags);
+        }
+    }
+
+    #[test]
     fn only_the_entry_in_a_pool_copies_the_roles() {
         let web = NamedService::new("web");
         let mut host = member(with_services(&[], std::slice::from_ref(&web)).unwrap());
@@ -354,7 +372,7 @@ mod tests {
             named_services(&tags("gms.services=a:1:x- b:1:p? c:1:p $(d):1:p- e:0:p- f:99999:p- g:1:p-:new"));
         let states = Vec::from_iter(read.iter().map(|it| (it.name(), it.check, it.drains)));
         let expected = [
-            ("a", CheckResult::Failing, false),
+            ("a", CheckResult::Failing(None), false),
             ("b", CheckResult::Passing, true),
             ("g", CheckResult::Passing, false),
         ];

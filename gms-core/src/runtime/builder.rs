@@ -16,8 +16,9 @@ use tokio::time::timeout;
 use crate::config::{self, Config, ConfigError, TimingOverrides};
 use crate::diagnosis::{Advice, DefaultDirReport, founding};
 use crate::engine::Setup;
-use crate::member::services::{HEALTH_TAG, NamedService, UNCHECKED_TAG, is_services_tag, with_services};
-use crate::member::{Endpoint, MemberId, RecordFault, ServiceFault, is_name, tags};
+use crate::member::checks::CheckResult;
+use crate::member::services::{NamedService, first_tags};
+use crate::member::{Endpoint, MemberId, RecordFault, is_name, tags};
 use crate::membership::replicas::{ReplicaSetup, Reunite, VOTERS_DEFAULT, VOTERS_MAX, members_only_name};
 use crate::model::token::Token;
 use crate::runtime::address::advertise::{self, Advertise};
@@ -226,14 +227,15 @@ impl Builder {
     }
 
     /// Keeps this member from [serving](Gms::watch_serving) until you report a pass with
-    /// [`Gms::set_health`]. That takes two of its tags until the first report, and then one.
-    pub fn reports_health(self) -> Self {
-        self.tag(HEALTH_TAG, "failing").tag(UNCHECKED_TAG, "true")
+    /// [`Gms::set_health`]. That takes one of its tags.
+    pub fn reports_health(mut self) -> Self {
+        self.setup.tags.extend(CheckResult::Unchecked.tags());
+        self
     }
 
     /// Adds a service of this host. [`Gms::watch_serving`] finds it by the tag `service`.
     ///
-    /// Each service has its own health and drain, and the member's own [health](Gms::set_health) does not affect it.
+    /// Each has its own health and drain. The member's [health](Gms::set_health) counts too, unless it has the tag `service`.
     /// A member has at most [`SERVICES_MAX`](crate::member::SERVICES_MAX), which take one of its tags for every three to ten.
     ///
     /// ```
@@ -676,7 +678,7 @@ impl Builder {
             }
         };
         self.check_mode()?;
-        setup.tags = self.all_tags().map_err(|fault| StartError::Member {
+        setup.tags = first_tags(&self.setup.tags, &self.services).map_err(|fault| StartError::Member {
             name: setup.name.clone().unwrap_or_default(),
             fault: fault.into(),
         })?;
@@ -686,14 +688,6 @@ impl Builder {
             return Err(ConfigError::NoStateDir.into());
         }
         Ok((setup, hosts))
-    }
-
-    /// Returns the member's tags, with those that carry its services.
-    fn all_tags(&self) -> Result<Vec<(String, String)>, ServiceFault> {
-        if self.setup.tags.iter().any(|(key, _)| is_services_tag(key)) {
-            return Err(ServiceFault::ReservedTag);
-        }
-        with_services(&self.setup.tags, &self.services)
     }
 
     /// Refuses what contradicts `members_only`, or its absence.

@@ -95,14 +95,15 @@ impl MemberLog {
             let Some(old) = before.member(&new.id) else { continue };
             let name = escape(&new.name);
             if let Some(passes) = new_check_result(old, new) {
-                let line = check_result(&name, new.tag(SERVICE_TAG), passes, new.drains);
+                let cause = crate::member::failure_cause(new);
+                let line = check_result(&name, new.tag(SERVICE_TAG), passes, new.drains, cause.as_deref());
                 tracing::info!(target: "gms::event", member, "{}", escape(&line));
             }
             if let Some(drains) = new_drain(old, new) {
                 tracing::info!(target: "gms::drain", "{}", drain_change(&name, drains));
             }
-            for (service, news) in service_news(old, new) {
-                let line = news.sentence(&name, &service);
+            for (service, news, cause) in service_news(old, new) {
+                let line = news.sentence(&name, &service, cause.as_deref());
                 if news.is_drain() {
                     tracing::info!(target: "gms::drain", "{line}");
                 } else {

@@ -141,10 +141,7 @@ pub(super) enum Request {
 #[derive(Debug)]
 pub(super) enum ServiceCall {
     Declare(Vec<NamedService>),
-    Report {
-        name: String,
-        passes: bool,
-    },
+    Report(Vec<(String, crate::member::CheckResult)>),
     /// An operator's drain of one service, or else of the member. The driver drops `stored` once it is on disk.
     Drain {
         service: Option<String>,

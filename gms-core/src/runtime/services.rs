@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::io::CommandError;
+use crate::member::checks::CheckResult;
 use crate::member::services::NamedService;
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
@@ -38,7 +39,16 @@ impl Gms {
         name: impl Into<String>,
         passes: bool,
     ) -> Result<(), CommandError> {
-        self.call_services(ServiceCall::Report { name: name.into(), passes }).await
+        self.report_services(vec![(name.into(), CheckResult::of(passes))]).await
+    }
+
+    /// Like [`set_service_health`](Self::set_service_health), for several services in one view, and with causes.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases, and then changes nothing.
+    pub async fn report_services(&self, results: Vec<(String, CheckResult)>) -> Result<(), CommandError> {
+        self.call_services(ServiceCall::Report(results)).await
     }
 
     /// Starts or ends an operator's drain of this member, or of one of its services. It outlasts a crash.

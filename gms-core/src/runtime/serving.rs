@@ -19,7 +19,7 @@ use crate::followers::list::MemberList;
 use crate::followers::serving::{PoolChoice, service_key};
 use crate::io::CommandError;
 use crate::member::Member;
-use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG};
+use crate::member::checks::{CheckResult, RESULT_TAGS};
 use crate::runtime::alarm;
 use crate::runtime::handle::Gms;
 use crate::runtime::streams::followers::Following;
@@ -209,8 +209,8 @@ impl Gms {
     /// Fails like [`Gms::set_tags`].
     pub async fn set_health(&self, passes: bool) -> Result<(), CommandError> {
         self.parts().0.sets_health.store(true, SeqCst);
-        let verdict = (HEALTH_TAG.into(), if passes { "passing" } else { "failing" }.into());
-        self.change_tags(vec![verdict], vec![UNCHECKED_TAG.into()]).await.map(drop)
+        let details = RESULT_TAGS[1..].iter().map(|key| (*key).into()).collect();
+        self.change_tags(CheckResult::of(passes).tags(), details).await.map(drop)
     }
 
     /// Returns which members of `view` with these tags serve. `listed` has the keys of the follower's last list.

@@ -69,8 +69,8 @@ impl Endpoint {
         // With `gms_x509::provider`, every client would have to compile a parser of certificates.
         let provider = crypto::aws_lc_rs::default_provider();
         let config = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()
-            .expect("aws-lc-rs supports the default versions");
+            .with_protocol_versions(&[&tokio_rustls::rustls::version::TLS13])
+            .expect("aws-lc-rs supports TLS 1.3");
         self.tls = Some(Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into());
         // The pooled connections were verified against the previous CA.
         self.pool = Pool::default();

@@ -12,7 +12,7 @@ use gms_core::event::{
 };
 use gms_core::evidence::{self, Verdict};
 use gms_core::followers::{new_check_result, new_drain, service_news};
-use gms_core::member::{HEALTH_TAG, Member, UNCHECKED_TAG, is_services_tag};
+use gms_core::member::{Member, RESULT_TAGS, failure_cause, is_services_tag};
 use gms_core::view::View;
 
 use super::names::Names;
@@ -211,14 +211,20 @@ fn tag_change(old: &Member, new: &Member) -> Option<Retagged> {
         return None;
     }
     let has_same_own_tags = own_tags(old).eq(own_tags(new));
-    let only_services = tags_beside_services(old).eq(tags_beside_services(new));
+    // A new cause of the same failure is no news.
+    let has_same_result = new_check_result(old, new).is_none() && new_check_result(new, old).is_none();
+    let only_services = has_same_own_tags && has_same_result;
     let services = service_news(old, new).into_iter();
-    let services =
-        services.map(|(service, news)| ServiceChange { service, change: variant_name(news).into() });
+    let services = services.map(|(service, news, cause)| ServiceChange {
+        service,
+        change: variant_name(news).into(),
+        cause,
+    });
     Some(Retagged {
         member: new.name.clone(),
         tags: new.tags.iter().cloned().collect(),
         check_passes: new_check_result(old, new).filter(|_| has_same_own_tags),
+        cause: failure_cause(new),
         drains: new.drains.then_some(true),
         services: services.collect(),
         only_services: only_services.then_some(true),
@@ -237,13 +243,9 @@ pub fn add_drains(changes: &mut Changes, before: Option<&View>, view: &View) {
     }
 }
 
-fn tags_beside_services(member: &Member) -> impl Iterator<Item = &(String, String)> {
-    member.tags.iter().filter(|(key, _)| !is_services_tag(key))
-}
-
 /// The tags of a member, without those of its health check and its named services.
 fn own_tags(member: &Member) -> impl Iterator<Item = &(String, String)> {
-    tags_beside_services(member).filter(|(key, _)| key != HEALTH_TAG && key != UNCHECKED_TAG)
+    member.tags.iter().filter(|(key, _)| !is_services_tag(key) && !RESULT_TAGS.contains(&key.as_str()))
 }
 
 fn excluded(view: u64, cause: &ExclusionCause, names: &Names) -> Kind {

@@ -10,6 +10,7 @@ use gms_core::config::plain_name;
 use gms_core::config::{self, HeartbeatRecipients};
 use gms_core::event::{self, MemberRow, SeedAnswer, SeedRow, Status};
 use gms_core::followers::{Service, Shown, services_of};
+use gms_core::member::closed_port;
 use gms_core::member::{MemberId, SERVICE_TAG};
 use gms_core::roles::{Failover, label};
 use gms_core::{Timestamp, view};
@@ -205,17 +206,21 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     notes
 }
 
+/// The step for a service whose port is closed.
+pub const OPEN_THE_PORT: &str =
+    "start it, and let it listen at that address; if other hosts do reach it there, set watch_port = false";
+
 /// A note for each of the first few services whose check fails somewhere.
 fn failing_services(status: &Status) -> Vec<Warning> {
-    // Each member's name, and whether the service drains there. A check without a service has no name.
-    let mut failing = BTreeMap::<Option<String>, Vec<(String, bool)>>::new();
+    // A check without a service has no name.
+    let mut failing = BTreeMap::<Option<String>, Vec<Cow<'_, gms_core::Member>>>::new();
     for member in status.members.iter().map(|row| &row.member) {
         let has_short_form = member.tag(SERVICE_TAG).is_some_and(|name| !name.is_empty());
         let nameless = (!has_short_form).then_some((None, Cow::Borrowed(member)));
         let named = services_of(member).into_iter().map(|(name, entry)| (Some(name), entry));
         for (name, entry) in named.chain(nameless) {
             if Service::of_check(&entry) == Service::Failing {
-                failing.entry(name).or_default().push((member.name.clone(), entry.drains));
+                failing.entry(name).or_default().push(entry);
             }
         }
     }
@@ -229,15 +234,19 @@ fn failing_services(status: &Status) -> Vec<Warning> {
     notes
 }
 
-fn failing_service(name: Option<&str>, members: &[(String, bool)]) -> Warning {
-    let hosts = some(members.iter().map(|(name, _)| name.clone()));
+fn failing_service(name: Option<&str>, entries: &[Cow<'_, gms_core::Member>]) -> Warning {
+    let hosts = some(entries.iter().map(|it| it.name.clone()));
+    let closed = entries.iter().filter(|it| !it.drains).find_map(|it| Some((&it.name, closed_port(it)?)));
     // A deploy stops a drained service on purpose.
-    let (what, next) = if members.iter().all(|(_, drains)| *drains) {
+    let (what, next) = if entries.iter().all(|it| it.drains) {
         let named = name.map_or_default(|name| format!(" {name}"));
         (
             format!("The service{named} is down during a drain of {hosts}."),
             "start the service before gms undrain",
         )
+    } else if let (Some(name), Some((host, cause))) = (name, closed) {
+        let place = if entries.len() == 1 { ":".into() } else { format!(". On {host},") };
+        (format!("The service {name} is out on {hosts}{place} {cause}."), OPEN_THE_PORT)
     } else {
         let of_service = name.map_or_default(|name| format!(" of {name}"));
         (
@@ -303,6 +312,7 @@ fn services(member: &gms_core::Member) -> Vec<MemberService> {
         name,
         addr: entry.service_addr().map(|addr| addr.to_string()),
         state: recorded_state(&entry),
+        closed_port: closed_port(&entry),
     };
     services_of(member).into_iter().map(row).collect()
 }

@@ -150,6 +150,9 @@ pub struct Retagged {
     /// Whether its health check passes. Present if that result is the only change beside `services`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_passes: Option<bool>,
+    /// Why it fails, if that is a closed port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// Set if it drains, so that a failed check is no fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drains: Option<bool>,
@@ -173,7 +176,7 @@ impl Retagged {
         let member = &self.member;
         if let Some(passes) = self.check_passes {
             let service = self.tags.get(SERVICE_TAG).map(String::as_str);
-            return check_result(member, service, passes, self.drains == Some(true));
+            return check_result(member, service, passes, self.drains == Some(true), self.cause.as_deref());
         }
         let own_tags = self.tags.iter().filter(|(key, _)| !is_services_tag(key));
         let tags = Vec::from_iter(own_tags.map(|(key, value)| format!("{key}={value}")));
@@ -200,14 +203,17 @@ pub struct ServiceChange {
     pub service: String,
     /// What happened. `down_in_drain` is a failed check during a drain, which is no fault.
     pub change: ServiceChangeKind,
+    /// Why it fails, unless that is its own check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }
 
 impl ServiceChange {
     /// Says what happened, given the name of the service's member.
     pub fn sentence(&self, member: &str) -> String {
-        let Self { service, change } = self;
+        let Self { service, change, cause } = self;
         let unknown = || format!("{service} on {member}: {change}");
-        self.news().map_or_else(unknown, |news| news.sentence(member, service))
+        self.news().map_or_else(unknown, |news| news.sentence(member, service, cause.as_deref()))
     }
 
     fn news(&self) -> Option<ServiceNews> {

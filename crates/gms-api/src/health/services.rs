@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::some;
-use crate::{Member, MemberStatus, Service, Warning};
+use crate::{Member, MemberService, MemberStatus, Service, Warning};
 
 /// Services that the summary names.
 const SUMMARY_MAX: usize = 12;
@@ -67,12 +67,15 @@ pub(super) fn problems(members: &[Member], counts: &BTreeMap<String, ServiceCoun
     let places = places(members);
     let problem = |name: &String| {
         let places = places.get(name.as_str())?;
-        let (host, _) = places.iter().find(|(_, state)| **state == Service::Failing)?;
-        let next = format!(
-            "repair it: the member's log there has the check's output, and gms why {} the rest; \
-             if it is down on purpose, drain it",
-            argument(host)
-        );
+        let (host, _) = places.iter().find(|(_, it)| it.state == Service::Failing)?;
+        let repair = match closed_port(places) {
+            Some(_) => crate::convert::OPEN_THE_PORT.into(),
+            None => format!(
+                "repair it: the member's log there has the check's output, and gms why {} the rest",
+                argument(host)
+            ),
+        };
+        let next = format!("{repair}; if it is down on purpose, drain it");
         Some(Warning::new("service_down", sentence(name, places), next))
     };
     counts.iter().filter(|(_, count)| count.is_down()).filter_map(|(name, _)| problem(name)).collect()
@@ -83,14 +86,14 @@ pub fn whereabouts(members: &[Member], name: &str) -> Option<String> {
     places(members).get(name).map(|places| sentence(name, places))
 }
 
-/// A member's name, and the state of a service there.
-type Place<'a> = (&'a str, &'a Service);
+/// A member's name, and a service there.
+type Place<'a> = (&'a str, &'a MemberService);
 
 fn places(members: &[Member]) -> BTreeMap<&str, Vec<Place<'_>>> {
     let mut places = BTreeMap::<&str, Vec<Place<'_>>>::new();
     for member in members {
         for service in &member.services {
-            places.entry(&service.name).or_default().push((member.name.as_str(), &service.state));
+            places.entry(&service.name).or_default().push((member.name.as_str(), service));
         }
     }
     places
@@ -98,19 +101,26 @@ fn places(members: &[Member]) -> BTreeMap<&str, Vec<Place<'_>>> {
 
 fn sentence(name: &str, places: &[Place<'_>]) -> String {
     let mut by_state = BTreeMap::<&str, Vec<String>>::new();
-    for (member, state) in places {
-        by_state.entry(state.as_str()).or_default().push((*member).into());
+    for (member, service) in places {
+        by_state.entry(service.state.as_str()).or_default().push((*member).into());
     }
     by_state.values_mut().for_each(|members| members.sort_unstable());
     let serving = by_state.remove(Service::Serving.as_str());
     let others =
         by_state.into_iter().map(|(state, members)| format!("{state} on {}", some(members.into_iter())));
     let others = Vec::from_iter(others).join("; ");
+    let cause = closed_port(places).unwrap_or_default();
     match serving.map(|members| some(members.into_iter())) {
-        None => format!("{name} serves nowhere: it is {others}."),
+        None => format!("{name} serves nowhere: it is {others}.{cause}"),
         Some(serving) if others.is_empty() => format!("{name} serves on {serving}."),
-        Some(serving) => format!("{name} serves on {serving}. It is {others}."),
+        Some(serving) => format!("{name} serves on {serving}. It is {others}.{cause}"),
     }
+}
+
+/// Returns a further sentence on the first place that fails for its closed port.
+fn closed_port(places: &[Place<'_>]) -> Option<String> {
+    let mut failing = places.iter().filter(|(_, it)| it.state == Service::Failing);
+    failing.find_map(|(member, it)| Some(format!(" On {member}, {}.", it.closed_port.as_ref()?)))
 }
 
 /// Returns a phrase on the services that fail or drain by themselves, which the state of their member does not show.

@@ -29,6 +29,8 @@ pub(crate) struct Now<'a> {
     pub(crate) short_form: Option<&'a str>,
     /// Its named services, with their states.
     pub(crate) named_services: &'a [(String, Service)],
+    /// The services in either form whose port is closed, with the words for that.
+    pub(crate) closed_ports: &'a [(String, String)],
     /// Whether it is quiet because it misses too many tests of its link.
     pub(crate) is_gray: bool,
     /// Whether the member that answers has no contact with a majority.
@@ -124,6 +126,7 @@ pub(super) fn of_missing(memory: &Memory, name: &str, now: Now<'_>) -> Option<Wo
 /// Says why a member should get no requests, and what to do.
 fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
     let me = now.me;
+    let failure;
     let (what, advice) = match now.service? {
         Service::Serving => return None,
         Service::Draining => {
@@ -140,7 +143,10 @@ fn out_of_service(memory: &Memory, name: &str, now: Now<'_>) -> Option<Words> {
         }
         Service::Quiet => ("it has been quiet", Some(format!("Look at its host, and at its link to {me}."))),
         Service::Unchecked => ("its health check has had no result", None),
-        Service::Failing => ("its health check has failed", Some(services::look_at_output(name))),
+        Service::Failing => {
+            failure = services::failure(name, now.short_form, now);
+            (failure.0.as_str(), Some(failure.1.clone()))
+        }
     };
     let is_check = matches!(now.service, Some(Service::Failing | Service::Unchecked));
     let service = now.short_form.filter(|_| is_check).map_or_default(|service| format!(" {service}"));

@@ -16,6 +16,7 @@ const NOW: Now<'static> = Now {
     service: None,
     short_form: None,
     named_services: &[],
+    closed_ports: &[],
     is_gray: false,
     is_cut_off: false,
     alone_for_ms: None,

@@ -40,6 +40,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
             |it: &NamedService| Service::as_heard(&it.entry(&row.member), known.quiet(), &shown.leaving);
         Vec::from_iter(named_services(&row.member.tags).iter().map(|it| (it.name().to_owned(), state(it))))
     });
+    let services = row.into_iter().flat_map(|row| gms_core::followers::services_of(&row.member));
+    let closed_ports =
+        Vec::from_iter(services.filter_map(|(name, it)| Some((name, gms_core::member::closed_port(&it)?))));
     let distrusted = status.members.iter().filter(|row| shown.distrusted.contains(&row.member.id));
     let peers = app.control.peer_report();
     let now = Now {
@@ -50,6 +53,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         service,
         short_form: row.and_then(|row| row.member.tag(SERVICE_TAG)).filter(|it| !it.is_empty()),
         named_services: &named,
+        closed_ports: &closed_ports,
         is_gray: row.is_some_and(|row| shown.is_gray(&row.member.id)),
         alone_for_ms: distrusted.map(|row| whole_millis(row.silent_for)).min(),
         has_split_off: peers.may_be_cut_off && !peers.held.is_empty(),
@@ -72,6 +76,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
         story.advice.push("A job has this name too: add --role to see it.".into());
     }
+    if name == now.me {
+        story.advice.extend(unwatched_ports(&app, None));
+    }
     if !former.is_empty() {
         story.advice.push(format!("Other members had this address before: {former}."));
     }
@@ -79,6 +86,14 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         story.advice.push(format!("Only other members see when {name} is quiet: ask on another host."));
     }
     Ok(story)
+}
+
+/// Says which ports of this host can't be watched: that of one `service`, or all.
+fn unwatched_ports(app: &App, service: Option<&str>) -> Vec<String> {
+    let notes = app.extras.remarks.as_ref().map_or_default(|it| it.borrow().notes.clone());
+    let is_asked =
+        |note: &gms_api::Warning| service.is_none_or(|name| note.about.iter().any(|it| it == name));
+    notes.into_iter().filter(|it| it.kind == "port_not_watched" && is_asked(it)).map(|it| it.what).collect()
 }
 
 fn never_seen(me: &str, name: &str) -> Problem {
@@ -108,6 +123,7 @@ async fn service_story(app: &App, name: &str) -> Result<Option<Story>, Problem> 
         story.summary +=
             &format!(" That may be outdated, because {me} has no contact with a majority of the voters.");
     }
+    story.advice.extend(unwatched_ports(app, Some(name)));
     story.advice.push("gms why HOST has more about each host.".into());
     (story.story, story.since) = app.archive.service_story(name);
     story.asked = me;

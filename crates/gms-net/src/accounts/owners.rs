@@ -1,10 +1,10 @@
-//! Asks the kernel which user owns a socket of this host.
+//! Asks the kernel whether this host has a socket, and which user owns it.
 //!
 //! One request of `sock_diag(7)` finds a socket by its addresses, without privileges, and at a cost that does
 //! not grow with the number of sockets. Only Linux has it. Elsewhere, every owner is unknown.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Mutex, PoisonError};
 
@@ -30,6 +30,11 @@ const STATE_AT: usize = 17;
 const UID_AT: usize = 80;
 const INODE_AT: usize = 84;
 
+const LOOPBACKS: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), 0),
+];
+
 /// Finds the owners of sockets, in the network namespace in which it was opened.
 #[derive(Debug)]
 pub struct SocketOwners(Mutex<OwnedFd>);
@@ -39,6 +44,8 @@ struct Found {
     /// `None` once its process has closed it, and until a listener has accepted it.
     uid: Option<u32>,
     is_listener: bool,
+    /// Whether this user namespace can tell its user from others.
+    is_identified: bool,
 }
 
 impl SocketOwners {
@@ -73,20 +80,36 @@ impl SocketOwners {
     ///
     /// A NAT rule can lead a connection from loopback into a container.
     pub fn ends_here(&self, connection: &impl AsFd) -> bool {
-        local_ends(connection).is_some_and(|(own, peer)| self.find(TCP, peer, own).is_some())
+        local_ends(connection)
+            .is_some_and(|(own, peer)| self.find(TCP, peer, own).is_some_and(|it| it.is_identified))
+    }
+
+    /// Returns whether a TCP or UDP socket of any user would get what is sent to `at`.
+    pub fn has_receiver(&self, at: SocketAddr) -> bool {
+        self.listener_at(at).is_some() || self.find(UDP, nowhere(at), at).is_some()
+    }
+
+    /// Tries both lookups of [`has_receiver`](Self::has_receiver), because a kernel may lack their modules.
+    pub fn knows_receivers(&self) -> bool {
+        let socket = UdpSocket::bind(&LOOPBACKS[..]);
+        let is_found = |socket: &UdpSocket| {
+            socket.local_addr().is_ok_and(|at| self.find(UDP, nowhere(at), at).is_some())
+        };
+        self.own_listener().is_some() && socket.as_ref().is_ok_and(is_found)
     }
 
     /// Tries a lookup, because a kernel may lack the module `tcp_diag`.
     pub(super) fn knows_tcp(&self) -> bool {
-        let loopbacks = [SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), (Ipv6Addr::LOCALHOST, 0).into()];
-        let Ok(listener) = TcpListener::bind(&loopbacks[..]) else { return false };
-        listener.local_addr().is_ok_and(|at| self.listener_at(at).is_some())
+        self.own_listener().is_some_and(|it| it.is_identified)
+    }
+
+    fn own_listener(&self) -> Option<Found> {
+        let listener = TcpListener::bind(&LOOPBACKS[..]).ok()?;
+        self.listener_at(listener.local_addr().ok()?)
     }
 
     fn listener_at(&self, at: SocketAddr) -> Option<Found> {
-        let nowhere: IpAddr =
-            if at.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        self.find(TCP, at, SocketAddr::new(nowhere, 0))
+        self.find(TCP, at, nowhere(at))
     }
 
     /// Returns the user who receives the UDP datagrams that `own` sends to `peer`.
@@ -95,7 +118,6 @@ impl SocketOwners {
         self.find(UDP, canonical(own), canonical(peer))?.uid
     }
 
-    /// Leaves out the sockets of users that this user namespace can't tell apart.
     fn find(&self, protocol: u8, source: SocketAddr, destination: SocketAddr) -> Option<Found> {
         if source.is_ipv4() != destination.is_ipv4() {
             return None;
@@ -111,11 +133,17 @@ impl SocketOwners {
         if !has_found {
             return None;
         }
-        let uid = identified(number(UID_AT)?)?;
+        let uid = identified(number(UID_AT)?);
         // A socket that its process has closed has no inode, and the kernel then reports root as its owner.
         let is_held = number(INODE_AT)? != 0;
-        Some(Found { uid: is_held.then_some(uid), is_listener: answer[STATE_AT] == TCP_LISTEN })
+        let is_listener = answer[STATE_AT] == TCP_LISTEN;
+        Some(Found { uid: uid.filter(|_| is_held), is_listener, is_identified: uid.is_some() })
     }
+}
+
+/// Returns an address in the family of `like` that no connection has, so that the kernel finds only listeners.
+fn nowhere(like: SocketAddr) -> SocketAddr {
+    if like.is_ipv4() { (Ipv4Addr::UNSPECIFIED, 0).into() } else { (Ipv6Addr::UNSPECIFIED, 0).into() }
 }
 
 /// Returns this end and the peer's, if that is on this host.
@@ -159,7 +187,7 @@ fn request(protocol: u8, source: SocketAddr, destination: SocketAddr) -> Vec<u8>
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use std::net::{Shutdown, TcpStream, UdpSocket};
+    use std::net::{Shutdown, TcpStream};
 
     use super::*;
 

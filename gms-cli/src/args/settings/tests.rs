@@ -61,7 +61,8 @@ fn a_wrong_file_is_explained_with_its_line() {
 #[test]
 fn a_member_falls_back_on_the_short_names() {
     let check = |text: &str, flags: &[&str]| {
-        run(text, flags).service.check().map(|(command, it)| (command, it.health_fall))
+        let health = run(text, flags).service.health();
+        health.health_cmd.map(|command| (command, health.health_fall))
     };
     let short = "health_cmd = 'short'\nhealth_fall = 9\n";
     assert_eq!(check(short, &[]), Some(("short".into(), 9)));

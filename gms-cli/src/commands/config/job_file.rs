@@ -20,10 +20,9 @@ use crate::schedule::Expression;
 const COMMAND: &str = "COMMAND";
 /// The variable with its schedule.
 const SCHEDULE: &str = "GMS_SCHEDULE";
-/// The variable with its health check.
-const CHECK: &str = "GMS_HEALTH_CMD";
-/// The variable with a member's check. The unit starts no member.
-const MEMBER_CHECK: &str = "GMS_MEMBER_HEALTH_CMD";
+/// The variables with its health check, and with a member's. The unit starts no member.
+const CHECKS: [(&str, &str); 2] =
+    [("GMS_HEALTH_CMD", "GMS_MEMBER_HEALTH_CMD"), ("GMS_HEALTH_URL", "GMS_MEMBER_HEALTH_URL")];
 
 /// Whether this text is a job's environment file, rather than a `gms.toml`, whose keys are in lower case.
 pub(super) fn is_one(bytes: &[u8]) -> bool {
@@ -70,10 +69,19 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
         output::warn(&format!("{}, line {line}: {warning}", file.display()));
     }
     // A file without a command may hold the variables of a member.
-    if value(COMMAND).is_some() && value(CHECK).is_none() && value(MEMBER_CHECK).is_some() {
-        let (line, _) = set[MEMBER_CHECK];
-        let cure = format!("for a job's check, rename it to {CHECK}; the member's belongs in gms.toml");
-        mistakes.push(at(line, &format!("{MEMBER_CHECK} has no effect here: {cure}")));
+    let lacks_check = value(COMMAND).is_some() && CHECKS.iter().all(|(own, _)| value(own).is_none());
+    for (own, of_member) in CHECKS.into_iter().filter(|(_, it)| lacks_check && value(it).is_some()) {
+        let cure = format!("for a job's check, rename it to {own}; the member's belongs in gms.toml");
+        mistakes.push(at(set[of_member].0, &format!("{of_member} has no effect here: {cure}")));
+    }
+    let [command, url] = CHECKS.map(|(own, _)| value(own));
+    if let (Some(_), Some(url)) = (value(COMMAND), url)
+        && (command.is_some() || url.starts_with('/'))
+    {
+        mistakes.push(at(
+            set[CHECKS[1].0].0,
+            "a job has either GMS_HEALTH_CMD, or a whole URL in GMS_HEALTH_URL",
+        ));
     }
     if mistakes.is_empty() { Ok(()) } else { Err(Failure::usage(mistakes.join("\n  "))) }
 }

@@ -1,34 +1,37 @@
-//! `--health-cmd`: runs the health check of a job or of a member, and reports each new verdict.
+//! Repeats the [`Check`] of a job, a member or a service, and reports each new verdict.
 //!
 //! The first check decides alone, and a service that is still coming up fails it. So that failure becomes a
 //! warning only after as many checks as it takes to fail a running service. While checks keep failing,
 //! the log follows their reason, at a bounded rate.
 
+mod check;
+mod port;
+mod url;
+
 use std::convert::Infallible;
 use std::io;
-use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use gms_core::{Timestamp, clock};
 use gms_worker::{Input, JobId, JobInput};
-use tokio::process::Command;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Inputs;
 use super::job::Job;
 use super::thread::on_own_thread;
-use crate::args::HealthArgs;
-use crate::daemon::hook::{Failed, Hook};
-use crate::daemon::{executable, guard, inherited};
+use crate::daemon::inherited;
+
+pub(in crate::daemon) use check::{Check, Unhealthy};
+pub(in crate::daemon) use port::Port;
 
 /// The least time until a failing check is logged again, if it ends in another way.
 const NEW_ENDING_AFTER: Duration = Duration::from_secs(5);
 /// The same if only its output differs. Many checks print a time, and so never say the same twice.
 const NEW_OUTPUT_AFTER: Duration = Duration::from_mins(1);
 
-/// Owns the thread that runs the checks. It has none without `--health-cmd`, or once it is stopped.
+/// Owns the thread that runs the checks. It has none without a check, or once it is stopped.
+#[derive(Default)]
 pub(in crate::daemon) struct Checker(Option<CheckThread>);
 
 struct CheckThread {
@@ -57,14 +60,14 @@ impl Subject {
     }
 
     /// Only the log gets a check's output, which may hold secrets.
-    fn log(&self, result: &Result<(), Failed>, effect: &str, is_starting: bool) {
+    fn log(&self, result: &Result<(), Unhealthy>, effect: &str, is_starting: bool) {
         let role = self.role();
         match result {
             Ok(()) => tracing::info!(role, "{}", self.passing),
-            Err(Failed { why, stdout, stderr, .. }) if is_starting => {
+            Err(Unhealthy { why, stdout, stderr, .. }) if is_starting => {
                 tracing::info!(role, stdout, stderr, "{why}: {effect} until it passes")
             }
-            Err(Failed { why, stdout, stderr, .. }) => {
+            Err(Unhealthy { why, stdout, stderr, .. }) => {
                 tracing::warn!(role, stdout, stderr, "{why}: {effect}")
             }
         }
@@ -73,7 +76,7 @@ impl Subject {
 
 impl Checker {
     pub(super) fn start(id: JobId, job: &Job, inputs: &Inputs) -> io::Result<Self> {
-        let Some((command, args)) = job.health.clone() else { return Ok(Self(None)) };
+        let Some(args) = job.health.clone() else { return Ok(Self(None)) };
         let inputs = inputs.clone();
         let subject = Subject {
             name: job.spec.name.clone(),
@@ -83,24 +86,26 @@ impl Checker {
             failing: "this host is no candidate".into(),
             still_failing: "this host is still no candidate".into(),
         };
-        Self::spawn(subject, command, args, move |result| {
-            drop(inputs.send(Input::Job(id, JobInput::Health(result))));
+        let check = Check { args, address: None, port: None };
+        Self::spawn(subject, check, None, move |result| {
+            drop(inputs.send(Input::Job(id, JobInput::Health(result.map_err(|it| it.why)))));
         })
     }
 
-    /// Checks a job or member. Logs the first verdict, each change and new reasons, and passes them to `tell`.
+    /// Logs the first verdict, each change and new reasons, and passes them to `tell`. `is_healthy` is the verdict of
+    /// the check that this one replaces.
     pub(in crate::daemon) fn spawn(
         subject: Subject,
-        command: String,
-        args: HealthArgs,
-        tell: impl Fn(Result<(), String>) + Send + 'static,
+        check: Check,
+        is_healthy: Option<bool>,
+        tell: impl Fn(Result<(), Unhealthy>) + Send + 'static,
     ) -> io::Result<Self> {
         let (stop, stopped) = oneshot::channel();
         let ended = on_own_thread("gms-health", async move {
             // A client's thread is real-time already, and such a thread passes no nice value on.
             let _ = inherited::set_nice(inherited::nice());
             tokio::select! {
-                never = keep_checking(&subject, &command, &args, tell) => match never {},
+                never = keep_checking(&subject, check, is_healthy, tell) => match never {},
                 _ = stopped => {}
             }
         })?;
@@ -118,77 +123,61 @@ impl Checker {
 
 async fn keep_checking(
     subject: &Subject,
-    command: &str,
-    args: &HealthArgs,
-    tell: impl Fn(Result<(), String>),
+    mut check: Check,
+    is_healthy: Option<bool>,
+    tell: impl Fn(Result<(), Unhealthy>),
 ) -> Infallible {
-    let mut verdict = Verdict::default();
+    let args = check.args.clone();
+    let mut verdict = Verdict { is_healthy, dissent: 0 };
     // There is one for as long as the verdict is "unhealthy".
     let mut reason: Option<LoggedReason> = None;
     // How many more checks may fail before the start is over.
-    let mut patience = args.health_fall;
+    let mut patience = if is_healthy.is_some() { 0 } else { args.health_fall };
     loop {
         let next = sleep(args.health_interval);
-        let result = check(&subject.name, command, args.health_timeout).await;
-        let needed_in_a_row = if result.is_ok() { args.health_rise } else { args.health_fall };
+        let result = check.run(&subject.name).await;
+        let needed_in_a_row = match &result {
+            Ok(()) => args.health_rise,
+            // A closed port is proof, and no blip.
+            Err(failed) if failed.closed.is_some() => 1,
+            Err(_) => args.health_fall,
+        };
         let is_new_verdict = verdict.count(result.is_ok(), needed_in_a_row);
+        let is_unhealthy = verdict.is_healthy == Some(false);
         let was_starting = patience > 0;
         patience = match &result {
             Ok(()) if !is_new_verdict => patience,
             // A deploy starts the service again, so the count begins only after the drain.
-            Err(_) if verdict.is_healthy == Some(false) && (subject.may_be_down)() => args.health_fall,
-            Err(failed) if failed.is_own_verdict() => patience.saturating_sub(1),
+            Err(_) if is_unhealthy && (subject.may_be_down)() => args.health_fall,
+            Err(failed) if failed.may_be_starting => patience.saturating_sub(1),
             _ => 0,
         };
         let now = clock::now();
         let ends_start = was_starting && patience == 0;
-        let has_new_reason = match (&reason, &result) {
-            (Some(logged), Err(failed)) => logged.is_outdated(now, failed),
-            _ => false,
-        };
-        if is_new_verdict || ends_start || has_new_reason {
+        let is_new = |failed| is_unhealthy && reason.as_ref().is_none_or(|it| it.is_outdated(now, failed));
+        if is_new_verdict || ends_start || result.as_ref().is_err_and(is_new) {
             let effect =
                 if is_new_verdict || was_starting { &subject.failing } else { &subject.still_failing };
             subject.log(&result, effect, patience > 0);
-            tell(result.clone().map_err(|failed| failed.why));
+            tell(result.clone());
             reason = result.err().map(|failed| LoggedReason { failed, at: now });
         }
-        next.await;
+        tokio::select! {
+            () = next => {}
+            () = port::change(&mut check.port) => {}
+        }
     }
-}
-
-async fn check(name: &str, text: &str, timeout: Duration) -> Result<(), Failed> {
-    let mut command = Command::from(guard::check_command(text));
-    command.envs(inherited::lost_variables()).envs(crate::daemon::own_member::variables());
-    // These variables keep the check from being killed as a leftover of the job's program.
-    command.env("GMS_CHECK", name).env_remove("GMS_ROLE");
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let hook = Hook { timeout, input: None };
-    hook.run(&mut command).await.map_err(|failed| {
-        let why = if failed.exit_code.is_some()
-            && let Some(mistake) = script_mistake(text)
-        {
-            format!("the health check can't be run: {mistake}")
-        } else {
-            format!("the health check {}", failed.why)
-        };
-        Failed { why, ..failed }
-    })
-}
-
-fn script_mistake(command: &str) -> Option<String> {
-    executable::script_mistake(&executable::find(Path::new(command.split_whitespace().next()?))?)
 }
 
 /// The last failure in the log.
 struct LoggedReason {
-    failed: Failed,
+    failed: Unhealthy,
     at: Timestamp,
 }
 
 impl LoggedReason {
     /// Whether it is time to log the `present` failure in its place.
-    fn is_outdated(&self, now: Timestamp, present: &Failed) -> bool {
+    fn is_outdated(&self, now: Timestamp, present: &Unhealthy) -> bool {
         let pause = if present.why == self.failed.why { NEW_OUTPUT_AFTER } else { NEW_ENDING_AFTER };
         *present != self.failed && now.since(self.at) >= pause
     }
@@ -220,14 +209,13 @@ mod tests {
 
     #[test]
     fn a_new_reason_waits_for_its_pause() {
-        let failed = |code, stderr: &str| Failed {
+        let failed = |code: u8, stderr: &str| Unhealthy {
             why: format!("exited with code {code}"),
-            exit_code: Some(code),
-            stdout: None,
             stderr: Some(stderr.into()),
+            ..Unhealthy::default()
         };
         let logged = LoggedReason { failed: failed(22, "404"), at: Timestamp::from_millis(0) };
-        let first_second = |present: Failed| {
+        let first_second = |present: Unhealthy| {
             (0..1000).find(|second| logged.is_outdated(Timestamp::from_millis(second * 1000), &present))
         };
         assert_eq!(first_second(failed(7, "refused")), Some(5));

@@ -48,6 +48,7 @@ const JOB_VARIABLES: &[&str] = &[
     "GMS_SUCCESS_CODES",
     "GMS_WAIT_FOR_BACKGROUND",
     "GMS_HEALTH_CMD",
+    "GMS_HEALTH_URL",
     "GMS_HEALTH_INTERVAL",
     "GMS_HEALTH_TIMEOUT",
     "GMS_HEALTH_FALL",
@@ -69,8 +70,7 @@ pub(crate) struct Job {
     address: Option<String>,
     priority: i32,
     preempt_after: Option<Duration>,
-    /// The command of the health check, and its settings.
-    pub(super) health: Option<(String, HealthArgs)>,
+    pub(super) health: Option<HealthArgs>,
 }
 
 /// What only the driver needs for each [`JobKind`].
@@ -189,7 +189,8 @@ impl Job {
         let (when, health) = (&args.when, &args.health);
         (job.address, job.priority, job.preempt_after) =
             (args.publish.clone(), args.priority, args.preempt_after);
-        job.health = health.health_cmd.clone().map(|command| (command, health.clone()));
+        health.refuse(Some("name it member_health_url if it is the member's")).map_err(Failure::usage)?;
+        job.health = health.has_check().then(|| health.clone());
         (job.spec.exits, job.spec.has_health_check) = (args.exit, job.health.is_some());
         job.program.withheld = [JOB_VARIABLES, crate::service_variables::ALL].concat();
         job.program.run_timeout = when.run_timeout;

@@ -51,6 +51,14 @@ pub(super) async fn advertised(args: &RunArgs, bound: IpAddr) -> Result<Option<A
     Ok(Some(Advertise { ip: addr.ip(), port: network.port() }))
 }
 
+/// The address that a member would publish if it started now.
+pub(super) async fn published_ip(args: &RunArgs) -> Result<IpAddr, Failure> {
+    let bind = choose(args).await?;
+    let advertise = advertised(args, bind.ip()).await?;
+    let seeds = look_up_seeds(args).await.into_iter();
+    Ok(gms_core::address::choose_address(bind, advertise, seeds, args.bind.is_none()).0.ip())
+}
+
 async fn address_of(args: &RunArgs, name: &HostName, bound: IpAddr) -> Result<Advertise, Failure> {
     let (found, seeds) =
         tokio::join!(network::try_look_up(name.as_str(), OWN_LOOKUP_TIMEOUT), look_up_seeds(args));

@@ -1,45 +1,34 @@
 //! Runs the checks of this host's services, and publishes their results.
 //!
-//! The member's own check (`--health-cmd`) and each named service's have a thread of their own, so none delays another.
-//! One task publishes all results and applies reloads. So the late result of a replaced check never counts.
+//! The member's own check and each named service's have a thread of their own, so none delays another. One task publishes
+//! all results, and applies reloads and new tags. So the late result of a replaced check never counts.
 
+mod budget;
+mod plan;
+
+use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use gms_api::convert::HEALTH_TAG;
-use gms_core::member::{TAGS_MAX, named_service};
-use gms_core::{Builder, CommandError, Gms};
-use tokio::sync::{mpsc, oneshot};
+use gms_api::convert::warning;
+use gms_core::member::{CheckResult, RESULT_TAGS, named_service};
+use gms_core::{CommandError, Gms, clock};
+use gms_http::daemon::Remarks;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
+use crate::args::RunArgs;
 use crate::args::services::ServiceSettings;
-use crate::args::{HealthArgs, RunArgs};
-use crate::daemon::jobs::{Checker, Subject};
+use crate::daemon::jobs::{Check, Checker, Port, Subject};
 use crate::exit::{Failure, no_thread};
 
-/// The pause after the member has refused a result.
-const RETRY: Duration = Duration::from_millis(100);
+use budget::Budget;
+pub(super) use plan::add_services;
+pub(crate) use plan::check_services;
+use plan::{Plan, ShortForm, Wishes};
 
-/// Makes each service with a check join as unchecked, so that an untested one gets no traffic. That
-/// also keeps a place among the tags.
-pub(super) fn add_services(builder: Builder, args: &RunArgs) -> Result<Builder, Failure> {
-    let builder = args.services().into_iter().fold(builder, |builder, it| builder.service(it.service));
-    let tags = &args.member.tag;
-    if args.service.check().is_none() {
-        Ok(builder)
-    } else if tags.iter().any(|(key, _)| key == HEALTH_TAG) {
-        Err(Failure::usage(format!("--tag sets {HEALTH_TAG}, which the health check sets: remove that tag")))
-    } else if tags.len() >= TAGS_MAX {
-        Err(Failure::usage(format!(
-            "--tag leaves no room for the health check's tag: give at most {} tags",
-            TAGS_MAX - 1
-        )))
-    } else if tags.len() + 1 == TAGS_MAX {
-        // No room is left to tell a missing result from a failure.
-        Ok(builder.tag(HEALTH_TAG, "failing"))
-    } else {
-        Ok(builder.reports_health())
-    }
-}
+const NOT_WATCHED: &str = "port_not_watched";
+const NO_ROOM: &str = "the member's tags leave no room for the result";
 
 /// The running checks.
 pub(super) struct Checks {
@@ -53,21 +42,33 @@ pub(super) struct Checks {
 pub(super) struct Reloader(mpsc::UnboundedSender<Message>);
 
 enum Message {
-    Result { check: u64, passes: bool },
+    Result {
+        check: u64,
+        result: CheckResult,
+    },
+    /// Why a port can't be watched, or that it can again.
+    Unwatched {
+        check: u64,
+        why: Option<String>,
+    },
     Reload(Vec<ServiceSettings>, oneshot::Sender<Result<(), String>>),
 }
 
 impl Checks {
-    pub(super) fn start(gms: &Gms, args: &RunArgs) -> Result<Self, Failure> {
+    pub(super) fn start(gms: &Gms, args: &RunArgs, remarks: watch::Sender<Remarks>) -> Result<Self, Failure> {
         let (sender, messages) = mpsc::unbounded_channel();
-        let mut publisher =
-            Publisher { gms: gms.clone(), sender: sender.clone(), running: Vec::new(), started: 0 };
-        if let Some((_, health)) = args.service.check() {
-            let own = publisher.start(None, health).map_err(no_thread)?;
-            publisher.running.extend(own);
-        }
-        let named = publisher.start_new(&args.services()).map_err(no_thread)?;
-        publisher.running.extend(named);
+        let mut publisher = Publisher {
+            gms: gms.clone(),
+            sender: sender.clone(),
+            remarks,
+            wishes: Wishes::new(args),
+            ip: gms.me().endpoint.addr.ip(),
+            short_form: ShortForm::new(&args.member.tag),
+            running: Vec::new(),
+            started: 0,
+            budget: Budget::new(clock::now()),
+        };
+        publisher.running = publisher.start_new().map_err(no_thread)?;
         let (stop, stopped) = oneshot::channel();
         Ok(Self { reloader: Reloader(sender), stop, task: tokio::spawn(publisher.run(messages, stopped)) })
     }
@@ -91,16 +92,32 @@ impl Reloader {
 struct Publisher {
     gms: Gms,
     sender: mpsc::UnboundedSender<Message>,
+    remarks: watch::Sender<Remarks>,
+    wishes: Wishes,
+    ip: IpAddr,
+    short_form: ShortForm,
     running: Vec<Running>,
     /// How many checks were started, which numbers them.
     started: u64,
+    budget: Budget,
 }
 
 struct Running {
     number: u64,
-    /// `None` for the member's own check.
-    settings: Option<ServiceSettings>,
+    plan: Plan,
     checker: Checker,
+    result: CheckResult,
+    published: CheckResult,
+    /// Why its port can't be watched.
+    unwatched: Option<String>,
+}
+
+impl Running {
+    /// Returns how long its result must wait, if that is not published yet.
+    fn wait(&self, budget: &Budget) -> Option<Duration> {
+        (self.result != self.published)
+            .then(|| budget.wait(clock::now(), self.published == CheckResult::Passing))
+    }
 }
 
 impl Publisher {
@@ -115,74 +132,181 @@ impl Publisher {
     }
 
     async fn follow(&mut self, mut messages: mpsc::UnboundedReceiver<Message>) {
-        while let Some(message) = messages.recv().await {
-            match message {
-                Message::Result { check, passes } => self.publish(check, passes).await,
-                Message::Reload(services, reply) => drop(reply.send(self.reload(&services).await)),
-            }
-        }
-    }
-
-    async fn publish(&self, check: u64, passes: bool) {
-        let Some(running) = self.running.iter().find(|it| it.number == check) else { return };
+        let mut views = self.gms.watch_view();
         loop {
-            let published = match &running.settings {
-                Some(settings) => self.gms.set_service_health(settings.service.name(), passes).await,
-                None => self.gms.set_health(passes).await,
+            let wait = self.running.iter().filter_map(|it| it.wait(&self.budget)).min();
+            // A timer would round up to the next millisecond.
+            let due = async {
+                if let Some(wait) = wait.filter(|it| !it.is_zero()) {
+                    tokio::time::sleep(wait).await;
+                }
             };
-            // A member that is joining or cut off accepts the result for later. A busy one may refuse it.
-            if published != Err(CommandError::NotNow) {
-                return;
+            // All results that have come go into one view.
+            tokio::select! {
+                biased;
+                Some(message) = messages.recv() => self.handle(message).await,
+                () = due, if wait.is_some() => self.publish().await,
+                Ok(()) = views.changed() => self.follow_own_record().await,
+                else => return,
             }
-            tokio::time::sleep(RETRY).await;
         }
     }
 
-    async fn reload(&mut self, services: &[ServiceSettings]) -> Result<(), String> {
-        // If the member refuses, these end as they are dropped, and the old checks go on.
-        let new = self.start_new(services).map_err(|error| no_thread(error).sentence)?;
-        let declared = services.iter().map(|it| it.service.clone()).collect();
-        self.gms.set_services(declared).await.map_err(|error| error.to_string())?;
-        let is_replaced = |it: &mut Running| it.settings.as_ref().is_some_and(|it| !services.contains(it));
-        let replaced = Vec::from_iter(self.running.extract_if(.., is_replaced));
-        self.running.extend(new);
-        for mut old in replaced {
-            old.checker.stop().await;
+    async fn handle(&mut self, message: Message) {
+        match message {
+            Message::Result { check, result } => {
+                self.running.iter_mut().filter(|it| it.number == check).for_each(|it| it.result = result);
+            }
+            Message::Unwatched { check, why } => self.note_unwatched(check, why),
+            Message::Reload(services, reply) => drop(reply.send(self.reload(services).await)),
         }
+    }
+
+    /// Publishes the results that need not wait.
+    async fn publish(&mut self) {
+        let is_due = |it: &&mut Running| it.wait(&self.budget).is_some_and(|wait| wait.is_zero());
+        let (named, own): (Vec<_>, Vec<_>) =
+            self.running.iter_mut().filter(is_due).partition(|it| it.plan.named.is_some());
+        self.budget.spend(clock::now());
+        // A member that is joining or cut off accepts a result for later. A busy one may refuse it for now.
+        let results = Vec::from_iter(named.iter().filter_map(|it| Some((it.plan.named.clone()?, it.result))));
+        if !results.is_empty() && self.gms.report_services(results).await != Err(CommandError::NotNow) {
+            named.into_iter().for_each(|it| it.published = it.result);
+        }
+        let Some(own) = own.into_iter().next() else { return };
+        let outcome = publish_own(&self.gms, own.result).await;
+        if outcome != Err(CommandError::NotNow) {
+            own.published = own.result;
+        }
+        if matches!(outcome, Err(CommandError::Record(_))) {
+            let check = own.number;
+            self.note_unwatched(check, Some(NO_ROOM.into()));
+        }
+    }
+
+    /// The member's address may change, and `gms tag` may change the short form.
+    async fn follow_own_record(&mut self) {
+        let view = self.gms.view();
+        let Some(me) = view.as_ref().and_then(|view| view.member(&self.gms.me().id)) else { return };
+        let (ip, short_form) = (me.endpoint.addr.ip(), ShortForm::new(&me.tags));
+        if ip == self.ip && short_form == self.short_form {
+            return;
+        }
+        (self.ip, self.short_form) = (ip, short_form);
+        match self.start_new() {
+            Ok(new) => self.replace_by(new).await,
+            Err(error) => tracing::error!("the checks keep their old address: {}", no_thread(error).sentence),
+        }
+    }
+
+    async fn reload(&mut self, services: Vec<ServiceSettings>) -> Result<(), String> {
+        let old = std::mem::replace(&mut self.wishes.named, services);
+        let declare = async {
+            // If the member refuses, these end as they are dropped, and the old checks go on.
+            let new = self.start_new().map_err(|error| no_thread(error).sentence)?;
+            self.gms.set_services(self.wishes.declared()).await.map_err(|error| error.to_string())?;
+            Ok(new)
+        };
+        let declared: Result<_, String> = declare.await;
+        let new = declared.inspect_err(|_| self.wishes.named = old)?;
+        self.replace_by(new).await;
         Ok(())
     }
 
-    /// Starts the checks of those `services` that have none with the same settings.
-    fn start_new(&mut self, services: &[ServiceSettings]) -> std::io::Result<Vec<Running>> {
-        let mut new = Vec::new();
-        for settings in services {
-            if self.running.iter().all(|it| it.settings.as_ref() != Some(settings)) {
-                new.extend(self.start(Some(settings.clone()), settings.health.clone())?);
+    /// Ends the checks that the `new` ones replace, and those without a plan.
+    async fn replace_by(&mut self, new: Vec<Running>) {
+        let plans = self.wishes.plans(self.ip, &self.short_form);
+        let is_old =
+            |it: &mut Running| !plans.contains(&it.plan) || new.iter().any(|new| new.plan == it.plan);
+        let old = Vec::from_iter(self.running.extract_if(.., is_old));
+        self.running.extend(new);
+        self.show_unwatched();
+        for mut old in old {
+            old.checker.stop().await;
+            // The short form is gone, and nothing else would take its result back.
+            if old.plan.named.is_none() && plans.iter().all(|it| it.named.is_some()) {
+                let _ = self.gms.change_tags(Vec::new(), RESULT_TAGS.map(String::from).into()).await;
             }
         }
-        Ok(new)
     }
 
-    fn start(
-        &mut self,
-        settings: Option<ServiceSettings>,
-        health: HealthArgs,
-    ) -> std::io::Result<Option<Running>> {
-        let Some(command) = health.health_cmd.clone() else { return Ok(None) };
+    /// Starts the checks for new plans. A port that could not be watched gets another try.
+    fn start_new(&mut self) -> io::Result<Vec<Running>> {
+        let mut plans = self.wishes.plans(self.ip, &self.short_form);
+        plans.retain(|plan| self.running.iter().all(|it| it.plan != *plan || it.unwatched.is_some()));
+        plans.into_iter().map(|plan| self.start(plan)).collect()
+    }
+
+    fn start(&mut self, plan: Plan) -> io::Result<Running> {
         self.started += 1;
-        let number = self.started;
+        let check = self.started;
+        // An edit keeps the verdict, but a result for the old port says nothing about the new one.
+        let port_of = |plan: &Plan| plan.address.map(|it| it.port());
+        let former =
+            self.running.iter().find(|it| it.plan.named == plan.named && port_of(&it.plan) == port_of(&plan));
+        let result = former.map_or(CheckResult::Unchecked, |it| it.result);
+        let published =
+            former.filter(|it| it.unwatched.is_none()).map_or(CheckResult::Unchecked, |it| it.published);
         let sender = self.sender.clone();
-        let tell = move |result: Result<(), String>| {
-            drop(sender.send(Message::Result { check: number, passes: result.is_ok() }));
+        let unwatched = move |why| drop(sender.send(Message::Unwatched { check, why }));
+        let watched = plan.address.filter(|_| plan.watches_port);
+        let port =
+            watched.map(|address| Port::watch(address, plan.health.health_interval, unwatched.clone()));
+        let port = port.and_then(|port| port.map_err(|why| unwatched(Some(why))).ok());
+        let mut running =
+            Running { number: check, plan, checker: Checker::default(), result, published, unwatched: None };
+        let plan = &running.plan;
+        if port.is_none() && !plan.health.has_check() {
+            return Ok(Running { result: CheckResult::Passing, ..running });
+        }
+        let sender = self.sender.clone();
+        let is_healthy = (result != CheckResult::Unchecked).then_some(result == CheckResult::Passing);
+        let what = Check { args: plan.health.clone(), address: plan.address, port };
+        running.checker = Checker::spawn(subject(&self.gms, plan), what, is_healthy, move |verdict| {
+            let result = verdict.map_or_else(|it| CheckResult::Failing(it.closed), |()| CheckResult::Passing);
+            drop(sender.send(Message::Result { check, result }));
+        })?;
+        Ok(running)
+    }
+
+    fn note_unwatched(&mut self, check: u64, why: Option<String>) {
+        let Some(running) = self.running.iter_mut().find(|it| it.number == check) else { return };
+        running.unwatched = why;
+        self.show_unwatched();
+    }
+
+    fn show_unwatched(&self) {
+        let note = |it: &Running| {
+            let service = it.plan.service.as_deref()?;
+            let what = format!("The port of {service} can't be watched, because {}.", it.unwatched.as_ref()?);
+            let check = if it.plan.health.has_check() {
+                ""
+            } else {
+                "give it a health check, so that its death is noticed; then "
+            };
+            let mut note = warning(NOT_WATCHED, &what, &format!("{check}set watch_port = false for it"));
+            note.about.push(service.into());
+            Some(note)
         };
-        let subject = subject(&self.gms, settings.as_ref().map(|it| it.service.name().to_owned()));
-        let checker = Checker::spawn(subject, command, health, tell)?;
-        Ok(Some(Running { number, settings, checker }))
+        self.remarks.send_modify(|Remarks { notes, .. }| {
+            notes.retain(|it| it.kind != NOT_WATCHED);
+            notes.extend(self.running.iter().filter_map(note));
+        });
     }
 }
 
-/// Describes the check of a named `service`, or else that of the member.
-fn subject(gms: &Gms, service: Option<String>) -> Subject {
+/// Publishes the member's own result. If its tags leave no room for the cause, that is left out.
+async fn publish_own(gms: &Gms, result: CheckResult) -> Result<(), CommandError> {
+    let details = RESULT_TAGS[1..].iter().map(|key| (*key).into()).collect();
+    match gms.change_tags(result.tags(), details).await {
+        Err(CommandError::Record(_)) => gms.set_health(result == CheckResult::Passing).await,
+        outcome => outcome.map(drop),
+    }
+}
+
+/// Describes a check for the log.
+fn subject(gms: &Gms, plan: &Plan) -> Subject {
+    let service = plan.named.clone();
     let checked = service.as_ref().map_or_else(|| "this member".into(), |name| format!("the service {name}"));
     let of_service = service.as_ref().map_or_default(|name| format!(" of {name}"));
     let member = gms.clone();
@@ -190,7 +314,11 @@ fn subject(gms: &Gms, service: Option<String>) -> Subject {
         name: gms.me().name.clone(),
         is_job: false,
         may_be_down: Box::new(move || drains(&member, service.as_deref())),
-        passing: format!("the health check{of_service} passes"),
+        passing: if plan.health.has_check() {
+            format!("the health check{of_service} passes")
+        } else {
+            format!("the port{of_service} is open")
+        },
         failing: format!("{checked} is marked as failing"),
         still_failing: format!("{checked} is still marked as failing"),
     }

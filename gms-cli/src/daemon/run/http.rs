@@ -154,7 +154,7 @@ pub(super) fn config(args: &RunArgs, bind: SocketAddr, me: &Member) -> Config {
     config.token_file = file(&args.member.token_file);
     config.state_dir = file(&args.member.state_dir);
     config.durable_schedules = Some(args.wants_durable_schedules());
-    config.has_health_check = args.service.check().map(|_| true);
+    config.has_health_check = args.service.health().has_check().then_some(true);
     config.http_secret = file(&args.outside.http_secret);
     config.http_cert = file(&args.outside.http_cert);
     config.on_event = file(&args.outside.on_event);

@@ -39,24 +39,26 @@ impl Files {
         Self { secrets, http_secret, settings, follows_services }
     }
 
-    /// Reads them at each SIGHUP. The channel has the remarks on the last time.
-    pub(super) fn reload_at(self, mut hangup: Signal, services: Reloader) -> watch::Sender<Remarks> {
-        let remarks = watch::Sender::new(Remarks::default());
+    /// Reads them at each SIGHUP. The remarks on that replace those on the last time.
+    pub(super) fn reload_at(self, mut hangup: Signal, services: Reloader, remarks: watch::Sender<Remarks>) {
         let files = Arc::new(self);
-        let sender = remarks.clone();
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
                 let files = Arc::clone(&files);
                 let services = services.clone();
                 match off_the_runtime(move || files.reload(&services)).await {
-                    Some(remarks) => drop(sender.send_replace(remarks)),
+                    Some(new) => remarks.send_modify(|Remarks { warnings, notes }| {
+                        warnings.retain(|it| it.kind != "reload_refused");
+                        warnings.extend(new.warnings);
+                        notes.retain(|it| it.kind != "restart_needed");
+                        notes.extend(new.notes);
+                    }),
                     None => {
                         tracing::error!("no thread could be started to read the files; those in use stay")
                     }
                 }
             }
         });
-        remarks
     }
 
     fn reload(&self, services: &Reloader) -> Remarks {
@@ -104,7 +106,7 @@ impl Files {
 fn reload_services(file: &Path, settings: &Settings, reloader: &Reloader) -> Result<(), String> {
     let file = file.display();
     let services = settings.services();
-    let names = Vec::from_iter(services.iter().map(|it| it.service.name())).join(", ");
+    let names = Vec::from_iter(services.iter().map(|it| it.name.as_str())).join(", ");
     reloader.reload(services).map_err(|why| format!("{file}: {why}; the services in use stay"))?;
     if !names.is_empty() {
         tracing::info!("the services in {file} were read again, and are in use: {names}");

@@ -141,7 +141,11 @@ fn in_site(dir: &TempDir, command: &[&str]) -> Command {
 fn results<'a>(dir: &TempDir, checks: &[&'a str]) -> BTreeMap<&'a str, bool> {
     let table = |(n, check): (usize, &&str)| {
         let times = "health_interval = '1h'\nhealth_timeout = '30s'";
-        format!("[service.s{n}]\nport = {}\nhealth_cmd = {}\n{times}\n", 8000 + n, json!(check))
+        format!(
+            "[service.s{n}]\nport = {}\nwatch_port = false\nhealth_cmd = {}\n{times}\n",
+            8000 + n,
+            json!(check)
+        )
     };
     dir.write("gms.toml", String::from_iter(checks.iter().enumerate().map(table)));
     let program = gms(&[]).get_program().to_str().unwrap().to_owned();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::member::Member;
-use crate::member::services::service_in;
+use crate::member::services::{SERVICE_TAG, service_in};
 use crate::time::Timestamp;
 
 use super::{Service, service_key};
@@ -20,11 +20,23 @@ const FORMER_MAX: usize = 1024;
 pub(super) struct Former {
     pub(super) key: u32,
     pub(super) record: Arc<Member>,
+    /// The record with which it last served.
+    served_as: Arc<Member>,
     pub(super) served_until: Timestamp,
     /// When it began to shut down, or went.
     pub(super) went_at: Option<Timestamp>,
     /// Whether it served until a new incarnation took its place.
     pub(super) is_relieved: bool,
+}
+
+impl Former {
+    /// Whether this is `entry`, but has served only at another port, or as another service.
+    pub(super) fn has_served_otherwise(&self, entry: &Member) -> bool {
+        let old = &*self.served_as;
+        let differs =
+            old.service_addr() != entry.service_addr() || old.tag(SERVICE_TAG) != entry.tag(SERVICE_TAG);
+        differs && self.key == service_key(entry)
+    }
 }
 
 /// A new state of a member or an entry.
@@ -54,12 +66,15 @@ impl Formers {
         let memory = Arc::make_mut(self.memory(service));
         let key = service_key(&before);
         let known = memory.iter().position(|it| it.key == key).and_then(|place| memory.remove(place));
-        let until = if was == Service::Serving { Some(now) } else { known.map(|it| it.served_until) };
-        let Some(served_until) = until else { return };
+        let served = match was {
+            Service::Serving => Some((Arc::clone(&before), now)),
+            _ => known.map(|it| (it.served_as, it.served_until)),
+        };
+        let Some((served_as, served_until)) = served else { return };
         let went_at = matches!(is, None | Some(Service::Leaving)).then_some(now);
         let is_relieved = was == Service::Serving && has_successor;
         memory.truncate(FORMER_MAX - 1);
-        memory.push_front(Former { key, record: before, served_until, went_at, is_relieved });
+        memory.push_front(Former { key, record: before, served_as, served_until, went_at, is_relieved });
     }
 
     fn memory(&mut self, service: Option<&str>) -> &mut Memory {

@@ -2,7 +2,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::member::Endpoint;
-use crate::member::services::{CheckResult, NamedService, with_services};
+use crate::member::checks::{HEALTH_TAG, UNCHECKED_TAG};
+use crate::member::services::{NamedService, with_services};
 use crate::testing::{at, changed, id, view_of};
 use crate::wire::container::ReplicaField;
 
@@ -10,7 +11,7 @@ use crate::wire::container::ReplicaField;
 ///
 /// Each backend is a letter: `s` serves, `d` drains, `q` is quiet, `g` is gray, `h` is both, `f` fails, `u` has restarted and is
 /// unchecked, `o` is in another pool, `l` is a replica that shuts down, `-` has left, and
-/// `x` was removed for silence. `b` says that it leaves, which no view shows yet.
+/// `x` was removed for silence. `b` says that it leaves, which no view shows yet. `n` fails at a new port, and `N` serves there.
 struct Site {
     ledger: Ledger,
     listed: Vec<u32>,
@@ -26,15 +27,19 @@ fn pool() -> [(String, String); 1] {
 /// Moves the short form of `backend` into a named service.
 fn as_named(backend: &Member, round: u64) -> Arc<Member> {
     let check = match Service::of_check(backend) {
-        Service::Failing => CheckResult::Failing,
+        Service::Failing => CheckResult::Failing(None),
         Service::Unchecked => CheckResult::Unchecked,
         _ => CheckResult::Passing,
     };
     let drains = Service::of(backend, &[]) == Service::Draining;
-    let own = NamedService { check, drains, ..NamedService::new(backend.tag("service").unwrap()) };
-    let other = NamedService { drains: round.is_multiple_of(2), ..NamedService::new("cache") };
+    let mut own = NamedService::new(backend.tag("service").unwrap());
+    (own.port, own.check, own.drains) = (backend.service_addr().map(|it| it.port()), check, drains);
+    let mut other = NamedService::new("cache");
+    other.drains = round.is_multiple_of(2);
+    // This check is that of the short form, and so concerns no named service.
     let health = if round.is_multiple_of(3) { "failing" } else { "passing" };
-    let tags = with_services(&[(HEALTH_TAG.into(), health.into())], &[other, own]).unwrap();
+    let short_form = [(SERVICE_TAG.into(), "mail".into()), (HEALTH_TAG.into(), health.into())];
+    let tags = with_services(&short_form, &[other, own]).unwrap();
     Arc::new(Member { tags, drains: backend.drains && !drains, ..backend.clone() })
 }
 
@@ -53,7 +58,8 @@ fn backend(n: u8, letter: char) -> Arc<Member> {
         });
     }
     member.tags.push(("service".into(), if letter == 'o' { "db" } else { "web" }.into()));
-    member.tags.extend("fu".contains(letter).then(|| (HEALTH_TAG.into(), "failing".into())));
+    member.tags.extend("nN".contains(letter).then(|| ("port".into(), "81".into())));
+    member.tags.extend("fun".contains(letter).then(|| (HEALTH_TAG.into(), "failing".into())));
     member.tags.extend((letter == 'u').then(|| (UNCHECKED_TAG.into(), "true".into())));
     Arc::new(member)
 }
@@ -122,6 +128,8 @@ fn orders_hold_and_advice_gives_way() {
         ("bad links", "ssss gsss ggss gggs gggg", "[1234] [234] [34] [1234] [1234]"),
         ("bad links that are silent", "ssss ghhs hhhs", "[1234] [14] [4]"),
         ("a bad link beside failing checks", "sss gfs gff", "[123] [3] [1]"),
+        ("a new port", "s n f n N n", "[1] [] [1] [] [1] [1]"),
+        ("a restart at a new port", "s - n", "[1] ? []"),
         ("new services", "sfu ffu", "[1] [1]"),
         ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
         ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),

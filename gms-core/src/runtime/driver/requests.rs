@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use crate::event::{Status, StopReason, Warning};
 use crate::io::{Command, CommandError, CommandResult, CommandToken, ForgetError, Input, OrderError, Update};
-use crate::member::services::{HEALTH_TAG, UNCHECKED_TAG, has_service, is_services_tag};
+use crate::member::checks::{HEALTH_TAG, RESULT_TAGS, UNCHECKED_TAG};
+use crate::member::services::{has_service, is_services_tag};
 use crate::member::{Member, MemberId, RecordFault, ServiceFault, TAGS_MAX, tags};
 use crate::message::NoteBody;
 use crate::model::roles::refusals::ClaimError;
@@ -163,7 +164,7 @@ impl Driver {
         let makes_room =
             tags.len() == TAGS_MAX && old.iter().any(|(key, value)| key == HEALTH_TAG && value == "passing");
         if reports_health && !makes_room && !has(&tags, HEALTH_TAG) {
-            tags.extend(old.iter().filter(|(key, _)| key == HEALTH_TAG || key == UNCHECKED_TAG).cloned());
+            tags.extend(old.iter().filter(|(key, _)| RESULT_TAGS.contains(&key.as_str())).cloned());
         }
         self.set_tags(now, tags)
     }

@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 
 use crate::event::State;
 use crate::io::{Command, CommandError, Input};
-use crate::member::ServiceFault;
-use crate::member::services::{CheckResult, NamedService, named_services, service_in, with_services};
+use crate::member::services::{NamedService, named_services, service_in, with_services};
+use crate::member::{CheckResult, ServiceFault};
 use crate::runtime::request::{ServiceCall, Tags};
 use crate::time::Timestamp;
 
@@ -30,9 +30,10 @@ impl Driver {
                 self.publish_services(now, &new)?;
                 self.store_drains(None);
             }
-            ServiceCall::Report { name, passes } => {
-                let check = if passes { CheckResult::Passing } else { CheckResult::Failing };
-                find(&mut services, &name)?.check = check;
+            ServiceCall::Report(results) => {
+                for (name, result) in results {
+                    find(&mut services, &name)?.check = result;
+                }
                 self.publish_services(now, &services)?;
             }
             ServiceCall::Drain { service, drains, stored } => {

@@ -83,7 +83,10 @@ pub(super) fn add_reasons(memory: &Memory, name: &str, now: Now<'_>, words: &mut
     let served = Vec::from_iter(serving(now));
     match now.service {
         Some(Service::Serving) => {}
-        // The member's own check concerns no named service.
+        // Without the short form, the member's check is the host's, and takes all of them out.
+        Some(Service::Failing | Service::Unchecked) if served.is_empty() && now.short_form.is_none() => {
+            return;
+        }
         Some(Service::Failing | Service::Unchecked) if served.is_empty() => {}
         Some(Service::Failing | Service::Unchecked) => {
             words.text += &format!(" It still serves {}.", served.join(", "));
@@ -91,14 +94,13 @@ pub(super) fn add_reasons(memory: &Memory, name: &str, now: Now<'_>, words: &mut
         _ => return,
     }
     for (service, state) in now.named_services {
+        let (failed, repair) = failure(name, Some(service), now);
         let (what, start, advice) = match state {
             Service::Draining => {
                 let advice = format!("To end the drain, run gms undrain {service} on {name}.");
                 ("it has been draining", Some(ServiceChangeKind::Drained), Some(advice))
             }
-            Service::Failing => {
-                ("its health check has failed", Some(ServiceChangeKind::Failing), Some(look_at_output(name)))
-            }
+            Service::Failing => (failed.as_str(), Some(ServiceChangeKind::Failing), Some(repair)),
             Service::Unchecked => ("its health check has had no result", None, None),
             Service::Serving | Service::Leaving | Service::Quiet => continue,
         };
@@ -111,8 +113,15 @@ pub(super) fn add_reasons(memory: &Memory, name: &str, now: Now<'_>, words: &mut
     }
 }
 
-pub(super) fn look_at_output(name: &str) -> String {
-    format!("The log of {name} has the check's output.")
+/// Says why a service of the member `name` fails, in words that a duration can follow. Also returns the step.
+pub(super) fn failure(name: &str, service: Option<&str>, now: Now<'_>) -> (String, String) {
+    match now.closed_ports.iter().find(|(it, _)| Some(it.as_str()) == service) {
+        Some((service, cause)) => (
+            format!("{cause}, so it is out"),
+            format!("For {service} on {name}: {}.", gms_api::convert::OPEN_THE_PORT),
+        ),
+        None => ("its health check has failed".into(), format!("The log of {name} has the check's output.")),
+    }
 }
 
 /// Returns when the present drain or failure began with the change `start`, if the member `me` has seen that.
