@@ -12,6 +12,7 @@ const EXAMPLES: &str = "\
 Examples:
   gms demo                            Kill one of five members
   gms demo --fault stop               Freeze it instead
+  gms demo --fault service            Kill its service instead
   gms demo --ballast 1GiB             Members that hold 1 GiB each
   gms demo --members 7 --victims 3    Kill three of seven at once
   gms demo --repeat 10                Ten rounds, with the distribution of times
@@ -88,4 +89,6 @@ pub(crate) enum Fault {
     Stop,
     /// Ask the member to leave (SIGTERM)
     Leave,
+    /// Kill the process that listens on the port of the member's service (SIGKILL)
+    Service,
 }

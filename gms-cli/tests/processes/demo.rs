@@ -29,6 +29,13 @@ fn a_killed_member_is_out_of_every_survivors_view() {
 }
 
 #[test]
+fn every_other_host_learns_of_a_killed_service() {
+    let report = report(&["--fault", "service", "--victims", "2"]);
+    assert_eq!(report["ok"], true);
+    assert_eq!(report["runs"][0]["survivors"].as_array().unwrap().len(), 3, "{report}");
+}
+
+#[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn so_it_is_over_quic_and_a_coordinator_too() {
     for more in [&[][..], &["--coordinator"]] {

@@ -29,6 +29,8 @@ pub(super) struct Member {
     pub(super) trace: PathBuf,
     log: PathBuf,
     process: Child,
+    /// With `--fault service`, the process that has the port of its service.
+    service: Option<Child>,
 }
 
 impl Member {
@@ -75,9 +77,13 @@ impl Member {
             .stderr(std::fs::File::create(&log).map_err(failed)?)
             // Ctrl-C must reach only the demo, which then ends its members.
             .process_group(0);
+        let service = (plan.fault == Fault::Service)
+            .then(|| start_service(&mut command))
+            .transpose()
+            .map_err(failed)?;
         let mut process = command.spawn().map_err(failed)?;
         let stdout = process.stdout.take();
-        let member = Self { name, trace, log, process };
+        let member = Self { name, trace, log, process, service };
         if let Some(stdout) = stdout {
             let reader = std::thread::Builder::new().name(format!("gms-{}", member.name));
             reader
@@ -94,8 +100,9 @@ impl Member {
         Ok(member)
     }
 
+    /// Signals its service, if it has one, or else the member.
     pub(super) fn signal(&self, signal: Signal) -> Result<(), Failure> {
-        let pid = Pid::from_child(&self.process);
+        let pid = Pid::from_child(self.service.as_ref().unwrap_or(&self.process));
         kill_process(pid, signal).map_err(|error| {
             Failure::fault(format!("{} can't be signalled ({error}): did something else end it?", self.name))
         })
@@ -111,9 +118,24 @@ impl Member {
 
 impl Drop for Member {
     fn drop(&mut self) {
-        drop(self.process.kill());
-        drop(self.process.wait());
+        for process in std::iter::once(&mut self.process).chain(&mut self.service) {
+            drop(process.kill());
+            drop(process.wait());
+        }
     }
+}
+
+/// Starts a process that only holds a listening socket, and names it as the service of the `member`.
+fn start_service(member: &mut Command) -> io::Result<Child> {
+    let listener = TcpListener::bind(local(0))?;
+    member.arg(format!("--service=web.port={}", listener.local_addr()?.port()));
+    let socket = std::os::fd::OwnedFd::from(listener);
+    Command::new("/bin/sh")
+        .args(["-c", "read -r end"])
+        .stdin(Stdio::piped())
+        .stdout(socket)
+        .process_group(0)
+        .spawn()
 }
 
 fn local(port: u16) -> String {

@@ -45,6 +45,8 @@ pub(super) struct Seen {
     pub(super) view: Option<ViewSummary>,
     /// Who left a view since the round began, for whatever reason.
     pub(super) removed: BTreeSet<String>,
+    /// The view in which each member's service went out.
+    pub(super) services_out: BTreeMap<String, u64>,
     /// How many views it installed.
     pub(super) views: usize,
     /// Whether it learned that the cluster had removed it.
@@ -210,7 +212,10 @@ impl Cluster {
             EventKind::Started { .. } => seen.started = true,
             EventKind::Excluded { .. } => seen.excluded = true,
             EventKind::Rejoined(_) => seen.rejoined = true,
-            EventKind::ViewInstalled { changes, .. } => {
+            EventKind::ViewInstalled { view, changes, .. } => {
+                let failed =
+                    changes.retagged.iter().filter(|it| it.services.iter().any(|it| it.cause.is_some()));
+                seen.services_out.extend(failed.map(|it| (it.member.clone(), view.view)));
                 seen.views += 1;
                 seen.removed.extend(changes.departed().cloned());
             }

@@ -35,6 +35,8 @@ pub(super) struct Death {
     pub(super) view: Option<ViewSummary>,
     /// From the fault to each survivor's view without the victims.
     pub(super) took: Vec<(String, Duration)>,
+    /// The view in which the last killed service went out.
+    services_out_in: Option<u64>,
     /// How many view changes happened between the fault and `view`.
     pub(super) views: u64,
     /// Each frozen victim, with the times from SIGCONT until it learned of its removal, and until it rejoined.
@@ -53,11 +55,14 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     let wait_limit = plan.member_timeout * 10 + PATIENCE;
     cluster.start(plan)?;
     cluster.story.started(plan)?;
-    cluster.wait("one view of all members", wait_limit, |seen| {
+    let is_whole = |seen: &BTreeMap<String, Seen>| {
         agreed(seen, |_| true).is_some_and(|v| v.members.len() == plan.members)
-    })?;
+    };
+    cluster.wait("one view of all members", wait_limit, is_whole)?;
     // Leave time for the first heartbeats, so that the fault hits a steady cluster.
     cluster.watch(plan.member_timeout * 2 / 5)?;
+    // The first result of each service makes a view.
+    cluster.wait("a steady cluster", wait_limit, is_whole)?;
     let before = agreed(&cluster.seen, |_| true)
         .ok_or_else(|| Failure::fault("the cluster was not steady before the fault"))?;
     cluster.seen.values_mut().for_each(Seen::start_round);
@@ -67,15 +72,12 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     cluster.story.failed(plan, &victims)?;
     let fault_at = inject_fault(plan, cluster, &victims)?;
     let survives = |name: &String| !victims.contains(name);
-    cluster.wait("all survivors to install one view without the victims", wait_limit, |seen| {
-        agreed(seen, survives).is_some_and(|v| v.members.iter().all(survives))
-            // Only a frozen victim's process lives on.
-            && (plan.fault == Fault::Stop || victims.iter().all(|v| seen[v].ended))
-    })?;
+    wait_for_removal(plan, cluster, &victims, wait_limit)?;
     // Watch a little longer, to catch a wrong removal of a survivor.
     cluster.watch(plan.member_timeout / 5 + Duration::from_millis(100))?;
     let view = agreed(&cluster.seen, survives);
-    let problem = problem(&cluster.seen, &victims, &before);
+    let dead = if plan.fault == Fault::Service { &[] } else { &victims[..] };
+    let problem = problem(&cluster.seen, dead, &before);
     let mut continued_at = None;
     if plan.fault == Fault::Stop {
         continued_at = Some(revive(cluster, &victims, wait_limit, plan.members)?);
@@ -83,6 +85,7 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
     let mut death = Death {
         coordinator,
         took: Vec::new(),
+        services_out_in: cluster.seen.values().flat_map(|it| it.services_out.values().copied()).max(),
         views: view.as_ref().map_or_default(|view| view.view.saturating_sub(before.view)),
         view,
         back: Vec::new(),
@@ -109,8 +112,28 @@ pub(super) fn play(plan: &Plan, cluster: &mut Cluster) -> Result<Death, Failure>
         fault_ns: fault_at.as_nanos(),
         member_timeout: plan.member_timeout,
     };
-    death.noticed = scene.sentences(&death.took);
+    death.noticed =
+        if plan.fault == Fault::Service { death.followers() } else { scene.sentences(&death.took) };
     Ok(death)
+}
+
+fn wait_for_removal(
+    plan: &Plan,
+    cluster: &mut Cluster,
+    victims: &[String],
+    limit: Duration,
+) -> Result<(), Failure> {
+    if plan.fault == Fault::Service {
+        let knows = |seen: &Seen| victims.iter().all(|it| seen.services_out.contains_key(it));
+        return cluster
+            .wait("all members to take the killed services out", limit, |seen| seen.values().all(knows));
+    }
+    let survives = |name: &String| !victims.contains(name);
+    cluster.wait("all survivors to install one view without the victims", limit, |seen| {
+        agreed(seen, survives).is_some_and(|v| v.members.iter().all(survives))
+            // Only a frozen victim's process lives on.
+            && (plan.fault == Fault::Stop || victims.iter().all(|v| seen[v].ended))
+    })
 }
 
 /// The view of the members for which `of` holds, if all of them have the same.
@@ -124,6 +147,7 @@ fn agreed(seen: &BTreeMap<String, Seen>, of: impl Fn(&String) -> bool) -> Option
 fn inject_fault(plan: &Plan, cluster: &mut Cluster, victims: &[String]) -> Result<Timestamp, Failure> {
     let (signal, word) = match plan.fault {
         Fault::Kill => (Signal::KILL, "is killed (SIGKILL)"),
+        Fault::Service => (Signal::KILL, "has its service killed (SIGKILL)"),
         Fault::Abort => (Signal::ABORT, "aborts (SIGABRT)"),
         Fault::Hang | Fault::Stop => (Signal::STOP, "is stopped (SIGSTOP)"),
         Fault::Leave => (Signal::TERM, "is asked to leave (SIGTERM)"),
@@ -193,7 +217,9 @@ fn measure(
         lines.find(|line| is(line)).map(|line| Duration::from_nanos(line.at_ns - since.as_nanos()))
     };
     let drops_victims = |line: &Line| {
-        line.event == "view_installed" && line.members.iter().all(|m| death.victims.iter().all(|v| v != m))
+        let lacks_victims = line.members.iter().all(|m| death.victims.iter().all(|v| v != m));
+        let lacks_services = death.services_out_in.is_some_and(|view| line.view >= Some(view));
+        line.event == "view_installed" && (lacks_victims || lacks_services)
     };
     let survivors = members.iter().filter(|name| !death.victims.contains(name));
     death.took = survivors
@@ -215,6 +241,7 @@ fn measure(
         lanes.iter().map(|name| traces.get(name).cloned().unwrap_or_default()).collect();
     let text = match death.fault {
         Fault::Kill => "killed (SIGKILL)",
+        Fault::Service => "service killed (SIGKILL)",
         Fault::Abort => "aborted (SIGABRT)",
         Fault::Hang | Fault::Stop => "stopped (SIGSTOP)",
         Fault::Leave => "asked to leave (SIGTERM)",

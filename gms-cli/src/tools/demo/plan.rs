@@ -75,7 +75,7 @@ impl Plan {
                 plan.victims, plan.members
             )));
         }
-        if plan.fault != Fault::Leave && !plan.survivors_decide() {
+        if !matches!(plan.fault, Fault::Leave | Fault::Service) && !plan.survivors_decide() {
             return Err(Failure::usage(format!(
                 "--victims {}{} of --members {} leaves no majority, so nothing could be decided: name fewer victims or more \
                  members",

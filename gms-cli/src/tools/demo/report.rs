@@ -32,6 +32,22 @@ impl Death {
         self.back.iter().filter_map(|(_, _, rejoined)| *rejoined).max()
     }
 
+    /// Says when each other host knew of the killed services.
+    pub(super) fn followers(&self) -> Vec<String> {
+        let mut took = self.took.clone();
+        took.sort_by_key(|(_, took)| *took);
+        let lost = self.lost();
+        took.iter()
+            .map(|(name, took)| said(*took, &format!("{name} tells its followers that {lost} is out")))
+            .collect()
+    }
+
+    /// Names what has failed.
+    fn lost(&self) -> String {
+        let service = if self.fault == Fault::Service { "web on " } else { "" };
+        format!("{service}{}", names(&self.victims))
+    }
+
     /// How the survivors noticed, and what came of it.
     pub(super) fn tell(&self, story: &Story) -> Result<(), Failure> {
         for sentence in &self.noticed {
@@ -39,7 +55,9 @@ impl Death {
         }
         let (Some(view), Some(last)) = (&self.view, self.last()) else { return Ok(()) };
         let others = if self.fault == Fault::Leave { "everyone else" } else { "every survivor" };
-        story.say(&said(last, &format!("{others} has the new list: {}\n", list(&view.members))))?;
+        let listed = view.members.iter().filter(|it| !self.victims.contains(it));
+        let listed = list(&Vec::from_iter(listed.cloned()));
+        story.say(&said(last, &format!("{others} has the new list: {listed}\n")))?;
         if self.problem.is_some() {
             return Ok(());
         }
@@ -50,25 +68,25 @@ impl Death {
                 time(back)
             ))?;
         }
-        story.say(&story.paint.good(&result(self.fault, &self.victims, last)))
+        story.say(&story.paint.good(&result(self.fault, &self.lost(), last)))
     }
 
     /// One line, for one round of many.
     pub(super) fn line(&self) -> String {
         let fault = match self.fault {
-            Fault::Kill => "killed",
+            Fault::Kill | Fault::Service => "killed",
             Fault::Abort => "aborted",
             Fault::Hang | Fault::Stop => "frozen",
             Fault::Leave => "left",
         };
         let last = self.last().map_or_else(|| String::from("?"), time);
         let back = self.last_back().map_or_default(|back| format!(", back {} after waking", time(back)));
-        format!("{} {fault}, dropped by every survivor within {last}{back}", names(&self.victims))
+        format!("{} {fault}, dropped by every survivor within {last}{back}", self.lost())
     }
 
     /// The time of each survivor, and the view that all have.
     pub(super) fn figures(&self) -> String {
-        let mut out = format!("Time until each survivor dropped {}:\n", names(&self.victims));
+        let mut out = format!("Time until each survivor dropped {}:\n", self.lost());
         for (name, took) in &self.took {
             out.push_str(&format!("  {name:<8} {:>8}\n", time(*took)));
         }
@@ -108,12 +126,12 @@ impl Death {
 }
 
 /// The demo's result in one sentence.
-fn result(fault: Fault, victims: &[String], last: Duration) -> String {
+fn result(fault: Fault, lost: &str, last: Duration) -> String {
     let (others, fault) = match fault {
-        Fault::Kill => ("Every survivor", "kill"),
+        Fault::Kill | Fault::Service => ("Every survivor", "kill"),
         Fault::Abort => ("Every survivor", "abort"),
         Fault::Hang | Fault::Stop => ("Every survivor", "freeze"),
         Fault::Leave => ("Everyone else", "request"),
     };
-    format!("{others} dropped {} within {} of the {fault}.", names(victims), time(last))
+    format!("{others} dropped {lost} within {} of the {fault}.", time(last))
 }

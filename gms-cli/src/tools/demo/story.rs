@@ -37,6 +37,9 @@ impl Story {
         let victims = names(victims);
         let text = match plan.fault {
             Fault::Kill => format!("Killing {victims} (SIGKILL):"),
+            Fault::Service => format!(
+                "Each has a service, web, with a port and no check. Killing it on {victims} (SIGKILL):"
+            ),
             Fault::Abort => format!("Letting {victims} abort (SIGABRT):"),
             Fault::Hang => format!(
                 "Freezing {victims} (SIGSTOP), with a hang timeout of {} ms:",
