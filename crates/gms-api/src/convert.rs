@@ -21,6 +21,7 @@ mod survey;
 
 pub use crate::event::sentence::doubt;
 pub use crate::health::cluster::MISSED_FOR;
+pub use crate::health::services::OPEN_THE_PORT;
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
 pub use certificates::certificates;
@@ -35,9 +36,7 @@ pub use replies::{
     accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
     problem, ready, renewal, seeds_step, tags_accepted,
 };
-pub use status::{
-    OPEN_THE_PORT, mark_quiet, mark_shown, member, seeds, step_after_why, timing, view, warning,
-};
+pub use status::{mark_quiet, mark_shown, member, seeds, step_after_why, timing, view, warning};
 pub use survey::{SMALL_CLUSTER, Survey};
 
 /// Returns a variant's name as JSON has it.

@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 use jiff::tz::TimeZone;
 
 use super::settings::Settings;
-use super::{environment, short_names};
+use super::{environment, job, short_names};
 use crate::schedule::{Expression, agree, time_zone};
 
 /// The values of `TZ` that ask for no zone in particular, or for UTC even on a host without tzdata.
@@ -65,7 +65,7 @@ pub(crate) fn refuse_ignored_zone(
 
 /// Refuses the details of a member's check without its command. The service would serve unchecked.
 pub(crate) fn refuse_missing_check(settings: &Settings, matches: &ArgMatches) -> Result<(), String> {
-    if short_names::has_check(matches, "member_") {
+    if job::has_check(matches, "member_") {
         return Ok(());
     }
     let mut details = ["interval", "timeout", "fall", "rise"].into_iter();

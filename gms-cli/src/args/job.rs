@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
-use clap::{Args, value_parser};
+use clap::{ArgMatches, Args, value_parser};
 use gms_text::limits;
 use jiff::tz::TimeZone;
 
@@ -175,6 +175,11 @@ impl MemberHealthArgs {
             health_rise: self.member_health_rise,
         }
     }
+}
+
+/// Whether the job has a check, or with the prefix `member_` the member.
+pub(super) fn has_check(matches: &ArgMatches, prefix: &str) -> bool {
+    ["cmd", "url"].iter().any(|kind| matches.contains_id(&format!("{prefix}health_{kind}")))
 }
 
 /// Parses `--schedule`. Only a crontab may have a step such as `*/90`, because cron runs that.

@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command};
 
-use super::job::{HealthArgs, ScheduleArgs};
+use super::job::{HealthArgs, ScheduleArgs, has_check};
 use super::run::{MEMBER_END, RunArgs};
 use super::values;
 
@@ -119,10 +119,10 @@ pub(super) fn refuse_idle_flags(root: &mut Command, matches: &ArgMatches) -> Res
         }
         // `--check` starts nothing, so it accepts any flags.
         _ if name == "cron" && matches.get_flag("check") => None,
-        _ if flag.starts_with("health-") && !super::short_names::has_check(matches, "") => {
+        _ if flag.starts_with("health-") && !has_check(matches, "") => {
             Some(format!("--{flag} needs --health-cmd or --health-url"))
         }
-        _ if flag.starts_with("member-health-") && !super::short_names::has_check(matches, "member_") => {
+        _ if flag.starts_with("member-health-") && !has_check(matches, "member_") => {
             Some(format!("--{flag} needs --member-health-cmd or --member-health-url"))
         }
         // The last rule is about `--at`, which `gms run` lacks.

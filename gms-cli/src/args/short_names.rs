@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 
-use clap::{ArgMatches, Command};
+use clap::Command;
 
 use super::environment;
 use super::settings::Settings;
@@ -51,11 +51,6 @@ pub(crate) fn stand_in(long: &str, has_flag: bool, is_given: impl Fn(&str) -> bo
         |owner: &str| ["cmd", "url"].iter().any(|kind| is_given(&format!("{owner}health-{kind}")));
     let has_two_checks = has_check("") && (has_flag || has_check("member-"));
     (!has_two_checks && !is_given(long)).then(|| format!("health-{detail}"))
-}
-
-/// Whether the job has a check, or with the prefix `member_` the member.
-pub(super) fn has_check(matches: &ArgMatches, prefix: &str) -> bool {
-    ["cmd", "url"].iter().any(|kind| matches.contains_id(&format!("{prefix}health_{kind}")))
 }
 
 pub(crate) fn variable(flag: &str) -> String {

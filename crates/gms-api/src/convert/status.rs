@@ -17,6 +17,7 @@ use gms_core::{Timestamp, view};
 use gms_text::argument;
 
 use super::{micros, replicas, variant_name};
+use crate::health::services::OPEN_THE_PORT;
 use crate::health::{NAMED_MAX, SERVICE_FAILING};
 use crate::values::some;
 use crate::values::{Unknown, whole_millis};
@@ -205,10 +206,6 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     }
     notes
 }
-
-/// The step for a service whose port is closed.
-pub const OPEN_THE_PORT: &str =
-    "start it, and let it listen at that address; if other hosts do reach it there, set watch_port = false";
 
 /// A note for each of the first few services whose check fails somewhere.
 fn failing_services(status: &Status) -> Vec<Warning> {

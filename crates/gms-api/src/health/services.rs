@@ -15,6 +15,10 @@ use utoipa::ToSchema;
 use crate::values::some;
 use crate::{Member, MemberService, MemberStatus, Service, Warning};
 
+/// The step for a service whose port is closed.
+pub const OPEN_THE_PORT: &str =
+    "start it, and let it listen at that address; if other hosts do reach it there, set watch_port = false";
+
 /// Services that the summary names.
 const SUMMARY_MAX: usize = 12;
 
@@ -69,7 +73,7 @@ pub(super) fn problems(members: &[Member], counts: &BTreeMap<String, ServiceCoun
         let places = places.get(name.as_str())?;
         let (host, _) = places.iter().find(|(_, it)| it.state == Service::Failing)?;
         let repair = match closed_port(places) {
-            Some(_) => crate::convert::OPEN_THE_PORT.into(),
+            Some(_) => OPEN_THE_PORT.into(),
             None => format!(
                 "repair it: the member's log there has the check's output, and gms why {} the rest",
                 argument(host)

@@ -129,7 +129,7 @@ fn orders_hold_and_advice_gives_way() {
         ("bad links that are silent", "ssss ghhs hhhs", "[1234] [14] [4]"),
         ("a bad link beside failing checks", "sss gfs gff", "[123] [3] [1]"),
         ("a new port", "s n f n N n", "[1] [] [1] [] [1] [1]"),
-        ("a restart at a new port", "s - n", "[1] ? []"),
+        ("a restart at a new port", "s - n", "[1] ? ?"),
         ("new services", "sfu ffu", "[1] [1]"),
         ("a hasty rolling restart", "ss ds us ud uu", "[12] [2] [2] [1] [12]"),
         ("a joint restart", "ss -s -- u- uu", "[12] [2] ? [1] [12]"),
