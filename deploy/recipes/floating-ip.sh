@@ -4,7 +4,7 @@
 #   gms lead vip --key gms.key --join 10.0.0.1,10.0.0.2,10.0.0.3 -- ./floating-ip.sh 10.0.0.100/24 eth0
 #
 # and `gms run` with the same --key and --join on the third machine, which only helps to decide. On Debian, install iproute2 and
-# iputils-arping. docs/guide/services.md explains FLOATING_IP_WAIT, and how to follow a service with --health-cmd.
+# iputils-arping. docs/guide/services.md explains FLOATING_IP_WAIT, and how to follow a service with --health-url.
 #
 # A program after the device runs together with the address, as docs/guide/services.md shows. It starts when the address
 # is there, and the address stays until it has ended.

@@ -61,6 +61,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: GMS_TAG, value: "zone=$(NODE)" }
             - { name: GMS_KEY, value: /etc/gms/key }
+            # This offers your application to followers. docs/guide/haproxy.md drains it before the pod stops.
+            # - { name: GMS_SERVICE, value: 'web = { port = 8080, health_url = "/healthz" }' }
             # This replaces a liveness probe.
             - { name: GMS_HANG_TIMEOUT, value: 30s }
           securityContext: &restricted

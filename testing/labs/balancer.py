@@ -161,8 +161,8 @@ class Site:
         sh("mount --bind hosts /etc/hosts")
         Path("service.py").write_text(SERVICE)
         start_haproxy(blocks(GUIDE, "haproxy")[0])
-        backend = block("--health-cmd").replace(SEEDS, join)
-        backend = backend.replace("'curl", "'sleep 2; [ ! -e /run/blip ] && curl")
+        slow_check = "--health-cmd 'sleep 2; [ ! -e /run/blip ] && curl -fsS http://127.0.0.1:8080/'"
+        backend = block("--health-url").replace(SEEDS, join).replace("--health-url /", slow_check)
         for n in BACKENDS:
             start_unit(n, "web", "python3 /run/service.py")
             start_unit(n, "gms", backend)
@@ -239,8 +239,8 @@ def planned_work(join: str, others: tuple[int, ...]) -> None:
     site.expect("while all checks fail", active)
     Path("blip").unlink()
     expect("after that blip")
-    [hook] = re.findall(r'"(curl.*)"', blocks(GUIDE, "yaml")[0])
-    run_with_drain(f"{hook}; systemctl stop web", 4)
+    [hook] = re.findall(r"command: \[(.*)\]", blocks(GUIDE, "yaml")[0])
+    run_with_drain(f"{hook.replace(',', '')}; sleep 3; systemctl stop web", 4)
     site.expect("after a sidecar's hook", active[1:])
 
 
@@ -413,10 +413,10 @@ def edits() -> None:
     guide = re.sub(" check inter .*", "", blocks(GUIDE, "haproxy")[0]).replace(" 20 ", " 2 ")
     state = Path("haproxy/web.state")
     start_haproxy(guide)
+    start_unit(9, "web", "socat -u -T 1 TCP-LISTEN:8080,fork OPEN:received,creat,append")
     start_unit(9, "gms", "gms run --key gms.key --join 10.0.0.9 --voters 1 --tag service=web,port=8080")
     start_follower()
     until("a server", lambda: in_use() == {9})
-    start_unit(9, "web", "socat -u -T 1 TCP-LISTEN:8080,fork OPEN:received,creat,append")
 
     def wait_for_follower() -> None:
         state.unlink(missing_ok=True)

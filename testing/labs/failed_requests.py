@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the requests that fail behind HAProxy, with and without GMS. See docs/benchmarks/balancer.md.
 
-Usage, as root: failed_requests.py GMS [EVENT...]    Needs haproxy, nftables, jq, socat and curl.
+Usage, as root: failed_requests.py GMS [EVENT...]    Needs haproxy, nftables, jq and socat.
 
 Each column is a backend of one HAProxy, and all share five hosts, so they meet the same event.
 Each event runs three times, each time on new hosts. AT_ONCE is the number of runs side by side.
@@ -83,7 +83,7 @@ def start_service(host: int) -> None:
 
 
 def start_member(host: int) -> None:
-    start_unit(host, "gms", block("--health-cmd"))
+    start_unit(host, "gms", block("--health-url"))
 
 
 def wait_for_servers(hosts: tuple[int, ...]) -> None:
@@ -168,9 +168,8 @@ def break_checks(switch: Path) -> None:
     switch.touch()
     until("all checks to fail", lambda: sh(f"ip netns exec h{BALANCER} gms members").count("=failing") == 5)
     time.sleep(3)
-    # The rest of the guide's deploy would wait for the broken check.
-    drain_and_restart = block("gms undrain", GUIDE).split("until")[0]
-    run(f"{drain_and_restart}gms undrain", VICTIM)
+    # The guide's last step would wait for the broken check.
+    run(block("gms undrain", GUIDE).split("gms wait")[0], VICTIM)
     switch.unlink()
     wait_for_servers(BACKENDS)
 

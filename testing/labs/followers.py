@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs blocks of the README and of the guides to members, replicas and cron on hosts in network namespaces.
 
-Usage: testing/labs/followers.py GMS [CHECK...]    Needs root, promtool, curl and jq.
+Usage: testing/labs/followers.py GMS [CHECK...]    Needs root, promtool and jq.
 """
 
 import json
@@ -94,7 +94,7 @@ def first_steps(transport: str) -> None:
 
     def start_backend(host: int) -> "subprocess.Popen[bytes]":
         start(host, member)
-        return start(host, f"exec {sys.executable} -m http.server --bind 127.0.0.1 8080 &>service.log")
+        return start(host, f"exec {sys.executable} -m http.server --bind 10.0.0.{host} 8080 &>service.log")
 
     def serves(*hosts: int) -> bool:
         found = sh("ip netns exec h1 gms members --serving --tag service=web 2>/dev/null || true")
@@ -106,7 +106,7 @@ def first_steps(transport: str) -> None:
     start_backend(4)
     until("the fourth host's list", lambda: all(f"10.0.0.{n}:7790" in log(4) for n in (1, 2, 3, 4)))
     services[2].kill()
-    until("the failed check", lambda: serves(1, 3, 4))
+    until("the killed service", lambda: serves(1, 3, 4))
     before = len(log(1))
     sh("kill -9 $(cat h3/pid)")
     until(

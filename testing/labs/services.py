@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the blocks of docs/guide/several-services.md with real HAProxy and nginx, and measures named services.
 
-Usage, as root: services.py GMS [CHECK...]    Needs haproxy, nginx, promtool, jq, socat and curl.
+Usage, as root: services.py GMS [CHECK...]    Needs haproxy, nginx, promtool, jq and socat.
 
 Hosts 1 to 5 have the services, the first three vote, and host 9 is the balancer.
 The targets for times and packets need an idle machine. With ONLY_PRINT=1, a missed one fails no check.
@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import random
 import re
 import socket
 import subprocess
@@ -39,8 +40,8 @@ PORTS = {"web": 8080, "api": 9000, "search": 9200}
 FRONTS = {"web": (80, 82), "api": (83, 81), "search": (84, 85)}
 # The service in the short form, which the member's own tags and check describe.
 SHORT, SHORT_PORT = "short", 8000
-# In seconds: the default interval of a check, and what a follower may take on top.
-INTERVAL, ALLOWANCE = 1, 0.1
+# In seconds: the default interval of a check, and the longest that a killed service may stay listed.
+INTERVAL, NOTICE = 1, 0.15
 # Seconds by which followers of one member may differ, because they share the processor.
 NOISE = 0.02
 # Seconds that a client waits. This lab asks whether requests fail, and failed_requests.py how slow they are.
@@ -85,20 +86,23 @@ def make_cluster(settings: str = "") -> None:
 class Follower(threading.Thread):
     """Notes each serving list of one service on the balancer's host, with its time."""
 
-    def __init__(self, service: str) -> None:
+    def __init__(
+        self, service: str, command: str = "gms members --watch --serving --json --tag service={}"
+    ) -> None:
         super().__init__(daemon=True)
-        self.service = service
+        self.service, self.command = service, command.format(service)
         self.lists: list[tuple[float, set[str]]] = []
         self.start()
 
     def run(self) -> None:
-        command = (
-            f"ip netns exec h{BALANCER} gms members --watch --serving --json --tag service={self.service}"
-        )
+        command = f"ip netns exec h{BALANCER} {self.command}"
         with open(f"h{BALANCER}/{self.service}.log", "ab") as log:
             process = subprocess.Popen(command.split(), stdout=subprocess.PIPE, stderr=log)
         for line in process.stdout or ():
-            self.lists.append((time.monotonic(), {it["name"] for it in json.loads(line)}))
+            # Consul has the host's name in another place.
+            self.lists.append(
+                (time.monotonic(), {it.get("name") or it["Node"]["Node"] for it in json.loads(line)})
+            )
 
     def wait_for(self, hosts: Iterable[int]) -> float:
         """Waits until the list has exactly these hosts, and returns when it arrived."""
@@ -321,14 +325,9 @@ def show(what: str, seconds: list[float]) -> None:
 
 
 def fail_a_service(follower: Follower, host: int) -> float:
-    """Kills the service at the worst moment, just after its check. Returns how long it stays listed."""
-    passed = Path(f"h{host}/{follower.service}.passed")
+    """Kills the service, and returns how long it stays listed."""
     pid = int(Path(f"h{host}/{follower.service}.pid").read_text())
-    passed.unlink()
-    deadline = time.monotonic() + DEADLINE
-    while not passed.exists():
-        assert time.monotonic() < deadline, "the check does not pass"
-        time.sleep(0.001)
+    time.sleep(random.uniform(0, INTERVAL))
     began = time.monotonic()
     os.kill(pid, 9)
     took = follower.wait_for(set(HOSTS) - {host}) - began
@@ -357,12 +356,9 @@ def fail_hosts(what: str, followers: list[Follower], fail: Callable[[int], objec
 
 
 def detection() -> None:
-    def check(name: str, port: int) -> str:
-        return f'health_cmd = "curl -fsS http://127.0.0.1:{port}/ && : >{name}.passed"\n'
-
-    settings = f'tag = ["service={SHORT}", "port={SHORT_PORT}"]\n{check(SHORT, SHORT_PORT)}'
+    settings = f'tag = ["service={SHORT}", "port={SHORT_PORT}"]\nhealth_url = "/"\n'
     for name, port in PORTS.items():
-        settings += f"[service.{name}]\nport = {port}\n{check(name, port)}"
+        settings += f'[service.{name}]\nport = {port}\nhealth_url = "/"\n'
     make_cluster(settings)
     ports = {SHORT: SHORT_PORT, **PORTS}
     for n in HOSTS:
@@ -375,8 +371,8 @@ def detection() -> None:
     targets = {}
     for name, form in (SHORT, "short form"), ("web", "named"):
         took = [fail_a_service(followers[name], n) for n in 2 * HOSTS]
-        show(f"a service dies just after its check, {form}", took)
-        targets[f"a dead service, {form}"] = max(took) <= INTERVAL + ALLOWANCE
+        show(f"a service is killed, {form}", took)
+        targets[f"a dead service, {form}"] = max(took) <= NOTICE
 
     def kill(host: int) -> None:
         os.kill(int(Path(f"h{host}/gms.pid").read_text()), 9)
@@ -452,11 +448,13 @@ def serving_bytes(service: str, count: int) -> int:
 
 
 def hundred() -> None:
-    """The services have no checks, because two cores can't run a thousand a second."""
+    """The services have only ports, at which all members share one listener."""
+    listeners = [socket.create_server(("", 0)) for _ in range(10)]
+    ports = [it.getsockname()[1] for it in listeners]
 
     def ten_services(n: int) -> list[str]:
         names = [*(f"common{it}" for it in range(9)), "rare" if n <= SMALL_POOL else "usual"]
-        return [f"--service={name} = {{ port = {8000 + it} }}" for it, name in enumerate(names)]
+        return [f"--service={name} = {{ port = {port} }}" for name, port in zip(names, ports)]
 
     sh("mkdir h1; gms keygen --out gms.key")
     with many_members(lambda _: []):
