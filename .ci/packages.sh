@@ -1,13 +1,14 @@
 # The system packages that the checks need. They have been tried with those of Debian 12.
 
-# install_packages: as root, installs the missing ones. Another user skips the checks that need them.
+# install_packages [PROGRAM:PACKAGE…]: as root, installs the missing ones, and these too. Another user skips the
+# checks that need them.
 install_packages() {
     local missing=() each
     is_root || return 0
     for each in ip:iproute2 nft:nftables chromedriver:chromium-driver arping:iputils-arping curl:curl jq:jq \
         keepalived:keepalived haproxy:haproxy nginx:nginx node:nodejs openssl:openssl go:golang-go c++:g++ \
         javac:default-jdk-headless pkill:procps mkfs.ext4:e2fsprogs socat:socat strace:strace unshare:util-linux \
-        dh:debhelper mmdebstrap:mmdebstrap runsc:runsc; do
+        dh:debhelper mmdebstrap:mmdebstrap runsc:runsc "$@"; do
         command -v "${each%:*}" >/dev/null || missing+=("${each#*:}")
     done
     # Maven takes its plugins and libraries from these, and downloads nothing.

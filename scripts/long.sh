@@ -398,11 +398,16 @@ balancer() {
 }
 
 # Several services on each host: planned work behind HAProxy and nginx, the times of failures, and the cost among 100.
+# Then the watched ports of real servers.
 services() {
     is_root || { not_here "services: all" "needs root" && return; }
     install_promtool
     release_files
     python_step 20m "services: all" testing/labs/services.py "$shipped"
+    sed 's/^/     /' "$log"
+    install_packages pg_ctlcluster:postgresql mariadb-install-db:mariadb-server redis-server:redis-server \
+        dnsmasq:dnsmasq-base systemd-socket-activate:systemd
+    python_step 10m "services: ports" testing/labs/ports.py "$shipped"
     sed 's/^/     /' "$log"
 }
 
