@@ -122,11 +122,15 @@ pub struct Membership {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, strum::EnumCount, strum::IntoStaticStr)]
 pub enum DatagramBody {
     /// A sign of life, sent every `heartbeat_interval` and on request. It has no response.
+    ///
+    /// In Geode, it is `HeartbeatMessage`.
     Heartbeat {
         /// The request or accusation that the heartbeat responds to, if any.
         answers: Answers,
     },
     /// Requests a heartbeat. The target responds if it is healthy.
+    ///
+    /// In Geode, it is `HeartbeatRequestMessage`.
     HeartbeatRequest {
         /// The incarnation asked.
         target: MemberId,
@@ -138,6 +142,8 @@ pub enum DatagramBody {
     /// An accusation, sent to the likely coordinators and to the suspects. The coordinator
     /// acknowledges it with a heartbeat that names the accusation. Live suspects send a heartbeat
     /// too.
+    ///
+    /// In Geode, it is `SuspectMembersMessage`.
     SuspectMembers {
         /// The accusation's id.
         accusation: AccusationId,
