@@ -14,7 +14,7 @@ pub mod tags;
 use std::fmt;
 use std::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::model::roles::request::RoleRequest;
 use crate::model::roles::secret::TurnKey;
@@ -25,7 +25,7 @@ use crate::wire::extension::Extension;
 use crate::wire::{WireVersions, extension};
 
 pub use crate::model::identity::{
-    ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ShortId, canonical, is_name, is_one_host,
+    ClusterId, ClusterTag, MemberId, NAME_BYTES_MAX, ParseIdError, ShortId, canonical, is_name, is_one_host,
 };
 pub use crate::wire::extension::EXTENSION_BYTES_MAX;
 pub use checks::{CheckResult, FailureCause, HEALTH_TAG, RESULT_TAGS, closed_port, failure_cause};
@@ -108,9 +108,21 @@ pub struct Member {
     /// The wire versions that the member supports.
     pub wire: WireVersions,
     /// Fields that later builds add, by number, at most [`EXTENSIONS_MAX`]. This build passes them
-    /// on.
+    /// on. One of them is a secret, which `Debug` and formats such as JSON leave out.
     //= docs/protocol.md#wr-8
+    #[serde(serialize_with = "without_secret_if_readable")]
     pub extensions: Vec<(u8, Vec<u8>)>,
+}
+
+/// Programs serve their views as JSON. The wire, and so each stored file, is not human-readable.
+fn without_secret_if_readable<S: Serializer>(
+    extensions: &[(u8, Vec<u8>)],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    if serializer.is_human_readable() {
+        return serializer.collect_seq(extensions.iter().filter(|it| it.0 != TurnKey::NUMBER));
+    }
+    extensions.serialize(serializer)
 }
 
 impl fmt::Debug for Member {

@@ -88,3 +88,19 @@ fn every_event_of_the_core_is_converted() {
         include_str!("convert/events.rs").split("Core::").skip(1).map(first_word).collect();
     assert_eq!(variants, converted);
 }
+
+#[test]
+fn a_programs_own_json_has_readable_ids_and_no_secret() {
+    use gms_core::member::{Endpoint, Member, MemberId};
+    let id = MemberId::from_bytes([0xab; 16]);
+    let mut member = Member::new(id, "h1", Endpoint::single(([10, 0, 0, 1], 7790).into()));
+    let turn_key = (7, vec![99; 32]);
+    member.extensions = vec![turn_key, (6, vec![2])];
+    let by_id = json!(std::collections::BTreeMap::from([(id, member)]));
+    let written = &by_id["ab".repeat(16)];
+    assert_eq!(written["extensions"], json!([[6, [2]]]));
+    for stored in [written["id"].clone(), json!(id.as_bytes())] {
+        assert_eq!(serde_json::from_value::<MemberId>(stored).unwrap(), id);
+    }
+    assert!("ab".parse::<MemberId>().is_err());
+}

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Longest name of a member, a cluster or a tag key, in bytes. It lets a view of 10 000 members fit
 /// into one message.
@@ -18,8 +18,59 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// One incarnation of a process: a 128-bit id picked at random on start. A restart is a new member.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+///
+/// It prints and parses as 32 hexadecimal digits. That is also its form in JSON, where it can be a key.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct MemberId([u8; 16]);
+
+/// The text is no [`MemberId`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("a member's id has 32 hexadecimal digits")]
+#[non_exhaustive]
+pub struct ParseIdError;
+
+impl std::str::FromStr for MemberId {
+    type Err = ParseIdError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIdError> {
+        bytes_of_hex(text).map(Self).ok_or(ParseIdError)
+    }
+}
+
+/// Reads exactly 32 hexadecimal digits.
+pub(crate) fn bytes_of_hex(text: &str) -> Option<[u8; 16]> {
+    let has_only_digits = text.len() == 32 && !text.starts_with('+');
+    u128::from_str_radix(text, 16).ok().filter(|_| has_only_digits).map(u128::to_be_bytes)
+}
+
+impl Serialize for MemberId {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            serializer.collect_str(self)
+        } else {
+            self.0.serialize(serializer)
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for MemberId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        /// Programs have stored ids as 16 numbers too.
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "a member's id")]
+        enum Readable {
+            Hex(String),
+            Bytes([u8; 16]),
+        }
+        if !deserializer.is_human_readable() {
+            return Deserialize::deserialize(deserializer).map(Self);
+        }
+        match Readable::deserialize(deserializer)? {
+            Readable::Hex(text) => text.parse().map_err(serde::de::Error::custom),
+            Readable::Bytes(bytes) => Ok(Self(bytes)),
+        }
+    }
+}
 
 impl MemberId {
     /// Returns the id with these bytes. Take them from the system's random generator.

@@ -339,8 +339,7 @@ pub fn mark_shown(members: &mut [Member], shown: &Shown) {
 /// After a wave of leaves, the core's lists have far more ids than a view has members. Printing them all
 /// would cost more than the rest of a request.
 fn id_of(member: &Member) -> Option<MemberId> {
-    let number = u128::from_str_radix(&member.id, 16).ok()?;
-    Some(MemberId::from_bytes(number.to_be_bytes()))
+    member.id.parse().ok()
 }
 
 /// The seeds, with what is known of each.

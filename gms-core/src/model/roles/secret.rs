@@ -39,10 +39,7 @@ pub struct TurnSecret(pub(crate) [u8; 16]);
 impl TurnSecret {
     /// Reads exactly 32 hexadecimal digits.
     pub fn from_hex(text: &str) -> Option<Self> {
-        if text.len() != 32 || text.starts_with('+') {
-            return None;
-        }
-        Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
+        crate::model::identity::bytes_of_hex(text).map(Self)
     }
 
     /// Returns its 32 hexadecimal digits.
