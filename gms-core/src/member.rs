@@ -31,8 +31,8 @@ pub use crate::wire::extension::EXTENSION_BYTES_MAX;
 pub use checks::{CheckResult, FailureCause, HEALTH_TAG, RESULT_TAGS, closed_port, failure_cause};
 pub(crate) use delta::Shortened;
 pub use services::{
-    SERVICE_TAG, SERVICES_MAX, ServiceFault, entry_in, has_service, is_services_tag, named_service,
-    named_services, service_in,
+    SERVICE_TAG, SERVICES_MAX, ServiceFault, ShortForm, entry_in, has_service, is_services_tag,
+    named_service, named_services, service_in,
 };
 
 /// A key and its value.

@@ -80,6 +80,8 @@ pub struct Extras {
     pub keys: Option<Box<dyn KeySource>>,
     /// Its operators, and the users of its host.
     pub accounts: Accounts,
+    /// Whether it watches the port in its tags.
+    pub watches_port: bool,
     /// What it adds to the view.
     pub remarks: Option<watch::Receiver<Remarks>>,
 }

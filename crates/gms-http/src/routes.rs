@@ -20,6 +20,7 @@ mod runs;
 mod seeds;
 mod stop;
 mod table;
+mod tags;
 
 use std::sync::Arc;
 
@@ -78,7 +79,7 @@ pub(crate) fn mountable(app: Arc<App>, access: Access, limits: &Limits) -> Route
         .json(routes::PAUSE_ROLE, |call| roles::order(call, Order::Pause))
         .json(routes::RESUME_ROLE, |call| roles::order(call, Order::Resume))
         .json(routes::ACKNOWLEDGE_ROLE, |call| roles::order(call, Order::Acknowledge))
-        .json(routes::CHANGE_TAGS, own::change_tags)
+        .json(routes::CHANGE_TAGS, tags::change)
         .json(routes::LIMIT_WIRE_VERSION, own::limit_wire_version)
         .json(routes::CHANGE_SEEDS, seeds::change)
         .json(routes::STEP_SEEDS, seeds::step)

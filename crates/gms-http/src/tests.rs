@@ -99,7 +99,7 @@ fn roles_are_listed_and_handed_over() {
     assert_eq!(running.detail("POST /v1/tags", JSON, "{}").0, 422);
     let asked = running.asked.lock().unwrap().clone();
     assert_eq!(asked[..2], ["drain true", "drain false"]);
-    assert!(asked[2].contains(r#"("zone", "b")"#), "{asked:?}");
+    assert!(asked.last().unwrap().contains(r#"("zone", "b")"#), "{asked:?}");
 }
 
 #[test]

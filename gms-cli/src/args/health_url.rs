@@ -2,6 +2,11 @@
 //!
 //! A URL may hold a secret, so no error quotes it.
 
+use std::ffi::OsStr;
+
+use clap::builder::TypedValueParser;
+use clap::error::{ContextKind, ContextValue};
+use clap::{Arg, Command};
 use hyper::Uri;
 
 const SHAPE: &str = "write a path such as /healthz, or a whole URL such as http://127.0.0.1:8080/healthz";
@@ -9,8 +14,28 @@ const SHAPE: &str = "write a path such as /healthz, or a whole URL such as http:
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct HealthUrl(pub(crate) Uri);
 
+/// Parses a [`HealthUrl`] for clap, which would quote it.
+#[derive(Clone)]
+pub(super) struct Unquoted;
+
+impl TypedValueParser for Unquoted {
+    type Value = HealthUrl;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        arg: Option<&Arg>,
+        text: &OsStr,
+    ) -> Result<HealthUrl, clap::Error> {
+        HealthUrl::parse.parse_ref(command, arg, text).map_err(|mut error| {
+            error.insert(ContextKind::InvalidValue, ContextValue::String("…".into()));
+            error
+        })
+    }
+}
+
 impl HealthUrl {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if text.contains(|c: char| !c.is_ascii_graphic()) {
             return Err(format!("a URL has only ASCII, and %20 for a space: {SHAPE}"));

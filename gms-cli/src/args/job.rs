@@ -7,7 +7,7 @@ use clap::{ArgMatches, Args, value_parser};
 use gms_text::limits;
 use jiff::tz::TimeZone;
 
-use super::health_url::HealthUrl;
+use super::health_url::{HealthUrl, Unquoted};
 use super::{checks, values};
 use crate::schedule::{self, Expression};
 
@@ -94,7 +94,7 @@ pub(crate) struct HealthArgs {
     #[arg(long, env = "GMS_HEALTH_CMD", value_name = "COMMAND", value_parser = shell_command, hide_short_help = true)]
     pub(crate) health_cmd: Option<String>,
     /// URL that must answer with 200 to 399, in place of that command
-    #[arg(long, env = "GMS_HEALTH_URL", value_name = "URL", value_parser = HealthUrl::parse, hide_short_help = true)]
+    #[arg(long, env = "GMS_HEALTH_URL", value_name = "URL", value_parser = Unquoted, hide_short_help = true)]
     pub(crate) health_url: Option<HealthUrl>,
     /// Time from the start of one check to the next
     #[arg(long, env = "GMS_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]
@@ -142,7 +142,7 @@ pub(crate) struct MemberHealthArgs {
     /// URL that must answer with 200 to 399, in place of that command
     ///
     /// A path, such as /healthz, is fetched at the member's address and its tag `port`.
-    #[arg(long, env = "GMS_MEMBER_HEALTH_URL", value_name = "URL", value_parser = HealthUrl::parse, hide_short_help = true)]
+    #[arg(long, env = "GMS_MEMBER_HEALTH_URL", value_name = "URL", value_parser = Unquoted, hide_short_help = true)]
     member_health_url: Option<HealthUrl>,
     /// Time from the start of one check to the next
     #[arg(long, env = "GMS_MEMBER_HEALTH_INTERVAL", value_name = "TIME", default_value = "1s", value_parser = values::some_time, hide_short_help = true)]

@@ -8,11 +8,9 @@ use super::usage::sentence;
 
 /// Has clap parse the values, so that it says the same as on the command line.
 pub(crate) fn check(arg: &Arg, values: &[String]) -> Result<(), String> {
-    // clap would quote the command or URL, and status shows the error of a reload to all.
-    match arg.get_long().unwrap_or_default().trim_start_matches("member-") {
-        "health-cmd" => super::checks::refuse(&values.concat())?,
-        "health-url" => drop(super::health_url::HealthUrl::parse(&values.concat())?),
-        _ => {}
+    if arg.get_long().is_some_and(|flag| flag.ends_with("health-cmd")) {
+        // clap would quote the command, and status shows the error of a reload to all.
+        super::checks::refuse(&values.concat())?;
     }
     if arg.get_long() == Some(SERVICE) {
         return values.iter().try_for_each(|text| services::parse(text).map(drop));

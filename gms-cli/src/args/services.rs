@@ -14,7 +14,6 @@ use serde::Deserialize;
 use toml::{Spanned, Table, Value};
 
 use super::HealthArgs;
-use super::health_url::HealthUrl;
 use super::usage::sentence;
 
 /// The flag that a file sets with tables.
@@ -81,14 +80,13 @@ fn read_table(name: &str, settings: &Table) -> Result<ServiceSettings, String> {
         // Templates often put quotes around each value.
         let text = value.as_str().map_or_else(|| value.to_string(), String::from);
         let flag = key.replace('_', "-");
-        // clap would quote a command or a URL, so those are checked here.
         match flag.as_str() {
             "port" => port = Some(text.parse().map_err(|_| ServiceFault::Port.to_string())?),
             "watch-port" => watch_port = Some(text.parse().map_err(|_| format!("{key} is true or false"))?),
+            // clap would quote the command.
             "health-cmd" if value.is_str() => drop(super::job::shell_command(&text)?),
             "health-cmd" => return Err(format!("{key} is one shell command in quotes")),
-            "health-url" => drop(HealthUrl::parse(&text).map_err(|why| format!("{key}: {why}"))?),
-            "health-interval" | "health-timeout" | "health-fall" | "health-rise" => {}
+            "health-url" | "health-interval" | "health-timeout" | "health-fall" | "health-rise" => {}
             _ => return Err(unknown(key)),
         }
         if flag.starts_with("health-") {

@@ -116,6 +116,9 @@ fn a_job_waits_for_its_url() {
 #[test]
 fn a_check_that_cannot_run_is_refused_at_each_entrance() {
     let dir = tempfile::tempdir().unwrap();
+    let said =
+        says(dir.command("run").env("GMS_HEALTH_URL", "http://u:s3cret@host:x/"), 2, "from 1 to 65535");
+    assert!(!said.contains("s3cret"), "{said}");
     for (settings, why) in [
         ("health_url = '/s3cret'", "write a whole URL"),
         ("health_url = 's3cret'", "write a path"),

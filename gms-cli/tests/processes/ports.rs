@@ -146,11 +146,33 @@ fn the_check_of_a_host_counts_for_its_services() {
 
 #[test]
 fn the_watch_follows_the_tags() {
-    let a = Member::start("a", &[]);
-    eventually(&mut ask(&a, &format!("tag set service=web port={}", free_port())), 0, "");
+    let [old, new] = [free_port(), free_port()];
+    let _service = listen(old);
+    let a = Member::start_at("a", &free_addr(), &[], &["--service", "api={}"]);
+    eventually(&mut ask(&a, &format!("tag set service=web port={old}")), 0, "");
+    wait_states(&a, "a", "api=serving web=serving");
+    says(&mut ask(&a, &format!("tag set port={new}")), 0, "");
+    wait_states(&a, "a", "api=serving web=failing");
+    a.wait_answer("GET /v1/serving?tag=service=web", |list| list["members"] == json!([]));
+    for line in ["tag remove gms.health", "tag set gms.health=passing"] {
+        says(&mut ask(&a, line), 1, "watch_port = false");
+    }
+    says(&mut ask(&a, "tag remove service port"), 0, "");
+    wait_states(&a, "a", "api=serving");
+    assert!(!stdout(&mut ask(&a, "history")).contains("api on a is out"));
+}
+
+#[test]
+fn a_long_rise_does_not_blame_the_port() {
+    let port = free_port();
+    let service = format!(
+        "web = {{ port = {port}, health_cmd = 'true', health_interval = '50ms', health_rise = 9999 }}"
+    );
+    let a = Member::start_at("a", &free_addr(), &[], &["--service", &service]);
+    a.wait_answer("GET /v1/members/a", |it| it["services"][0]["closed_port"].is_string());
+    let _service = listen(port);
+    a.wait_answer("GET /v1/members/a", |it| it["services"][0]["closed_port"].is_null());
     wait_states(&a, "a", "web=failing");
-    says(&mut ask(&a, "tag remove port"), 0, "");
-    wait_states(&a, "a", "web=serving");
 }
 
 #[test]
@@ -161,6 +183,8 @@ fn a_member_with_sixteen_tags_starts_and_says_what_it_lacks() {
     for line in ["status", "why a", "why web"] {
         expect(&a.http, line, 0, "The port of web can't be watched");
     }
+    eventually(&mut ask(&a, "tag remove t0"), 0, "");
+    wait_states(&a, "a", "web=failing");
     // The check and the services take one each.
     let flags = ["--tag", &tags(14)[1..], "--health-cmd", "true", "--service", "web={}"];
     wait_states(&Member::start_at("b", &free_addr(), &[], &flags), "b", "web=serving");

@@ -16,7 +16,7 @@
 mod former;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -250,7 +250,12 @@ impl Ledger {
             let recorded = Service::of(it, &[]);
             recorded == Service::Serving || recorded.is_advice()
         };
-        let is_new = |it: &Member| former.iter().any(|former| former.has_served_otherwise(it));
+        // A service that has changed its form is remembered in both, and the later memory counts.
+        let mut by_time = former.clone();
+        by_time.sort_by_key(|it| it.served_until);
+        let latest = BTreeMap::from_iter(by_time.into_iter().map(|it| (it.key, it)));
+        let is_new =
+            |it: &Member| latest.get(&service_key(it)).is_some_and(|old| old.has_served_otherwise(it));
         let kept =
             pool.clone().filter(|it| has_no_order(it) && keys.contains(&service_key(it)) && !is_new(it));
         choice.members.extend(kept.cloned());

@@ -42,6 +42,32 @@ pub struct NamedService {
     pub(crate) drains: bool,
 }
 
+/// What the tags `service` and `port` of a member say.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ShortForm {
+    /// The name of the service.
+    pub name: Option<String>,
+    /// Its port, if that is valid.
+    pub port: Option<u16>,
+}
+
+impl ShortForm {
+    /// Reads a member's tags.
+    pub fn new(tags: &[Tag]) -> Self {
+        Self { name: service_in(tags).filter(|name| !name.is_empty()).map(String::from), port: port_in(tags) }
+    }
+
+    /// Whether it has both a name and a port.
+    pub const fn is_whole(&self) -> bool {
+        self.name.is_some() && self.port.is_some()
+    }
+}
+
+fn port_in(tags: &[Tag]) -> Option<u16> {
+    let (_, port) = tags.iter().rfind(|(key, _)| key == PORT_TAG)?;
+    port.parse().ok().filter(|port| *port != 0)
+}
+
 /// Why a member can't have a service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -222,7 +248,7 @@ pub(crate) fn with_services(tags: &[Tag], services: &[NamedService]) -> Result<V
         return Err(ServiceFault::TooMany);
     }
     // With the tag `service`, the member's check is that of one service. Without it, it is the host's.
-    let has_short_form = service_in(tags).is_some_and(|name| !name.is_empty());
+    let has_short_form = ShortForm::new(tags).name.is_some();
     let host = if has_short_form { CheckResult::Passing } else { CheckResult::in_tags(tags) };
     let mut values: Vec<String> = Vec::new();
     for (index, service) in services.iter().enumerate() {
@@ -263,8 +289,7 @@ impl Member {
     ///
     /// In a [serving list](crate::Gms::watch_serving), that is the port of the service that you asked for.
     pub fn service_addr(&self) -> Option<SocketAddr> {
-        let port = self.tag(PORT_TAG)?.parse().ok().filter(|port| *port != 0)?;
-        Some(SocketAddr::new(self.endpoint.addr.ip(), port))
+        Some(SocketAddr::new(self.endpoint.addr.ip(), port_in(&self.tags)?))
     }
 
     pub(crate) fn has_tags(&self, tags: &[Tag]) -> bool {

@@ -1,12 +1,12 @@
-//! The routes that act on this member itself: its settings, tags, wire version, drain and leave.
+//! The routes that act on this member itself: its settings, wire version, drain and leave.
 
 use axum::http::StatusCode;
-use gms_api::convert::{self, HEALTH_TAG, variant_name};
-use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted, TagsAccepted, TagsRequest};
+use gms_api::convert::{self, variant_name};
+use gms_api::{Config, Left, LimitAccepted, LimitRequest, MemberAccepted};
 use gms_core::CommandError;
-use gms_core::event::{State, StopReason};
+use gms_core::event::StopReason;
 use gms_core::followers::services_of;
-use gms_core::member::{SERVICE_TAG, ServiceFault, is_services_tag};
+use gms_core::member::{SERVICE_TAG, ServiceFault};
 use gms_core::wire::WireVersion;
 
 use super::call::Call;
@@ -62,29 +62,6 @@ pub(super) async fn drain_service(
     let names = Vec::from_iter(services_of(&me).into_iter().map(|(name, _)| name));
     let known = if names.is_empty() { "none".into() } else { names.join(", ") };
     Err(Problem::not_found(format!("{} has no service {name:?}: it has {known}", me.name)))
-}
-
-pub(super) async fn change_tags(call: Call<TagsRequest>) -> Result<TagsAccepted, Problem> {
-    const SHAPE: &str = r#"send {"set": {"KEY": "VALUE"}} or {"remove": ["KEY"]}"#;
-    let TagsRequest { set, remove, .. } = call.body(SHAPE)?;
-    if set.is_empty() && remove.is_empty() {
-        return Err(Problem::invalid(format!("no tag is named: {SHAPE}")));
-    }
-    let pairs = Vec::from_iter(set.clone());
-    let has_check = call.app.extras.config.as_ref().is_some_and(|it| it.has_health_check == Some(true));
-    if has_check && set.keys().chain(&remove).any(|key| key == HEALTH_TAG) {
-        return Err(Problem::conflict(format!(
-            "the health check sets the tag {HEALTH_TAG}: use another key"
-        )));
-    }
-    let status = call.app.status().await?;
-    // The member would keep the tags for later, but a script takes success to mean that others get them.
-    if !matches!(status.state, State::Member | State::Resting) {
-        return Err(CommandError::NotNow.into());
-    }
-    let tags = call.app.control.change_tags(pairs, remove).await?;
-    let own_tags = tags.into_iter().filter(|(key, _)| !is_services_tag(key));
-    Ok(convert::tags_accepted(status.me.name, own_tags.collect()))
 }
 
 pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<LimitAccepted, Problem> {

@@ -162,6 +162,10 @@ async fn keep_checking(
             tell(result.clone());
             reason = result.err().map(|failed| LoggedReason { failed, at: now });
         }
+        // During a long rise, status must not go on saying that nothing listens.
+        if is_unhealthy && verdict.dissent == 2 && reason.take_if(|it| it.failed.closed.is_some()).is_some() {
+            tell(Err(Unhealthy::default()));
+        }
         tokio::select! {
             () = next => {}
             () = port::change(&mut check.port) => {}

@@ -11,7 +11,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use gms_api::convert::warning;
-use gms_core::member::{CheckResult, RESULT_TAGS, named_service};
+use gms_core::followers::Service;
+use gms_core::member::{CheckResult, RESULT_TAGS, ShortForm, TAGS_MAX, named_service};
 use gms_core::{CommandError, Gms, clock};
 use gms_http::daemon::Remarks;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -23,9 +24,9 @@ use crate::daemon::jobs::{Check, Checker, Port, Subject};
 use crate::exit::{Failure, no_thread};
 
 use budget::Budget;
-pub(super) use plan::add_services;
+use plan::Plan;
 pub(crate) use plan::check_services;
-use plan::{Plan, ShortForm, Wishes};
+pub(super) use plan::{Wishes, add_services};
 
 const NOT_WATCHED: &str = "port_not_watched";
 const NO_ROOM: &str = "the member's tags leave no room for the result";
@@ -189,7 +190,15 @@ impl Publisher {
         let view = self.gms.view();
         let Some(me) = view.as_ref().and_then(|view| view.member(&self.gms.me().id)) else { return };
         let (ip, short_form) = (me.endpoint.addr.ip(), ShortForm::new(&me.tags));
-        if ip == self.ip && short_form == self.short_form {
+        let mut has_new_room = false;
+        if let Some(own) = self.running.iter_mut().find(|it| it.plan.named.is_none()) {
+            has_new_room = own.unwatched.as_deref() == Some(NO_ROOM) && me.tags.len() < TAGS_MAX;
+            // A new port resets the result, even if the old one is back before a view shows that.
+            if Service::of_check(me) == Service::Unchecked {
+                own.published = CheckResult::Unchecked;
+            }
+        }
+        if ip == self.ip && short_form == self.short_form && !has_new_room {
             return;
         }
         (self.ip, self.short_form) = (ip, short_form);

@@ -107,7 +107,7 @@ pub(super) fn extras(
     remarks: watch::Receiver<Remarks>,
 ) -> Extras {
     let keys = keys.map(|keys| Box::new(UdpKeys(keys)) as _);
-    Extras { config: Some(config), keys, accounts, remarks: Some(remarks) }
+    Extras { config: Some(config), keys, accounts, remarks: Some(remarks), ..Extras::default() }
 }
 
 /// Serves the member on the open port and socket.

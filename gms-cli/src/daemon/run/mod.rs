@@ -255,7 +255,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
     let checks = health::Checks::start(&gms, &args, remarks.clone())?;
     files.reload_at(hangup, checks.reloader.clone(), remarks.clone());
     realtime::report_to(&remarks);
-    let extras = http::extras(config, keys, accounts, remarks.subscribe());
+    let mut extras = http::extras(config, keys, accounts, remarks.subscribe());
+    extras.watches_port = health::Wishes::new(&args).watches_port_in_tags();
     let servers = http::serve(http, socket, &recorder, options, extras)?;
     let socket_keeper = socket::keep(socket_file, &gms, &servers)?;
     let (pump, printer) =

@@ -30,12 +30,10 @@ pub(super) struct Former {
 }
 
 impl Former {
-    /// Whether this is `entry`, but has served only at another port, or as another service.
+    /// Whether it has served only at another port than `entry`, or as another service.
     pub(super) fn has_served_otherwise(&self, entry: &Member) -> bool {
         let old = &*self.served_as;
-        let differs =
-            old.service_addr() != entry.service_addr() || old.tag(SERVICE_TAG) != entry.tag(SERVICE_TAG);
-        differs && self.key == service_key(entry)
+        old.service_addr() != entry.service_addr() || old.tag(SERVICE_TAG) != entry.tag(SERVICE_TAG)
     }
 }
 

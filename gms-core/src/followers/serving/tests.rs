@@ -118,6 +118,14 @@ impl Site {
 }
 
 #[test]
+fn a_service_that_has_changed_its_form_stays_in() {
+    let mut site = Site::new();
+    assert_eq!(site.play("s -"), "[1] ?");
+    site.is_named = true;
+    assert_eq!(site.play("N n"), "[1] [1]");
+}
+
+#[test]
 //= docs/protocol.md#fd-37
 //= docs/protocol.md#fd-45
 fn orders_hold_and_advice_gives_way() {

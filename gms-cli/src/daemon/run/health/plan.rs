@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use gms_core::member::{HEALTH_TAG, SERVICE_TAG, TAGS_MAX};
+use gms_core::member::{HEALTH_TAG, ShortForm, TAGS_MAX};
 use gms_core::{Builder, NamedService};
 
 use crate::args::services::ServiceSettings;
@@ -23,15 +23,8 @@ pub(super) struct Plan {
     pub(super) watches_port: bool,
 }
 
-/// The tags `service` and `port`.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct ShortForm {
-    name: Option<String>,
-    port: Option<u16>,
-}
-
 /// The settings that the plans follow from.
-pub(super) struct Wishes {
+pub(in crate::daemon::run) struct Wishes {
     own: HealthArgs,
     watch_port: bool,
     /// Whoever starts a member with the tag of the result reports that itself.
@@ -39,16 +32,8 @@ pub(super) struct Wishes {
     pub(super) named: Vec<ServiceSettings>,
 }
 
-impl ShortForm {
-    pub(super) fn new(tags: &[(String, String)]) -> Self {
-        let tag = |wanted| tags.iter().rfind(|(key, _)| key == wanted).map(|(_, value)| value);
-        let port = tag("port").and_then(|port| port.parse().ok()).filter(|port| *port != 0);
-        Self { name: tag(SERVICE_TAG).filter(|name| !name.is_empty()).cloned(), port }
-    }
-}
-
 impl Wishes {
-    pub(super) fn new(args: &RunArgs) -> Self {
+    pub(in crate::daemon::run) fn new(args: &RunArgs) -> Self {
         Self {
             own: args.service.health(),
             watch_port: args.service.watch_port,
@@ -90,8 +75,12 @@ impl Wishes {
         service.port.is_some() && service.watch_port.unwrap_or(self.watch_port)
     }
 
+    pub(in crate::daemon::run) const fn watches_port_in_tags(&self) -> bool {
+        self.watch_port && !self.is_reported_by_hand
+    }
+
     const fn watches_short_form(&self, short: &ShortForm) -> bool {
-        self.watch_port && !self.is_reported_by_hand && short.name.is_some() && short.port.is_some()
+        self.watches_port_in_tags() && short.is_whole()
     }
 }
 
@@ -114,7 +103,8 @@ pub(in crate::daemon::run) fn add_services(builder: Builder, args: &RunArgs) -> 
         )));
     }
     // Nobody has asked for the watch, so a member without room for its result must still start.
-    let has_room = args.member.tag.len() + wishes.named.len() < TAGS_MAX;
+    // One tag holds at least three named services.
+    let has_room = args.member.tag.len() + wishes.named.len().div_ceil(3) < TAGS_MAX;
     let is_watched = wishes.watches_short_form(&short) && has_room;
     Ok(if has_check || is_watched { builder.reports_health() } else { builder })
 }
