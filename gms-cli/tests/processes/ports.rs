@@ -99,7 +99,7 @@ fn a_closed_port_waits_for_no_check() {
     drop(service);
     wait_states(&a, "a", "web=failing");
     // The last instance stays in.
-    assert_eq!(a.get("/v1/serving?tag=service=web")["members"][0]["name"], "a");
+    a.wait_answer("GET /v1/serving?tag=service=web", |list| list["members"][0]["name"] == "a");
 }
 
 #[test]
