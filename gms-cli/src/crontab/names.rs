@@ -45,8 +45,30 @@ pub(super) fn complete(entries: &mut [Entry], file: Option<&str>, doubts: &mut V
                          name each with # gms: name=NAME";
             doubts.push(Remark::new(entry.line, doubt));
         }
+        if file.is_none() && shows_argument(entry) {
+            let doubt = "every user can read this job's name, which shows a word after a variable: name the job \
+                         with # gms: name=NAME, and replace that word if it is a secret";
+            doubts.push(Remark::new(entry.line, doubt));
+        }
         entry.name = if count == 1 { name } else { format!("{name}-{count}") };
     }
+}
+
+/// Whether [`stem`] has passed over a variable that holds the program, as in `$CURL https://host/token`.
+///
+/// Such a name must stay, or an upgrade would lose the job's pause, and could run it twice.
+fn shows_argument(entry: &Entry) -> bool {
+    let expand = |word: &str| {
+        let name =
+            word.trim_matches(['(', ')', '{', '}', '"', '\'']).strip_prefix('$')?.trim_start_matches('{');
+        // One that the crontab does not set is usually named after its program.
+        let value = entry.variable(name).map_or_else(|| name.to_lowercase(), String::from);
+        name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(value)
+    };
+    let words: Vec<_> =
+        entry.command.split(' ').map(|word| expand(word).unwrap_or_else(|| word.into())).collect();
+    let shown = stem(&entry.command);
+    shown != NO_STEM && shown != stem(&words.join(" "))
 }
 
 /// Removes each entry whose name an earlier entry has, and returns an error for it.

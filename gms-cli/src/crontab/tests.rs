@@ -59,6 +59,25 @@ fn other_values_keep_their_derived_names() {
 }
 
 #[test]
+fn a_name_that_shows_an_argument_draws_a_warning() {
+    let variables = "GET=/usr/bin/curl -s\nRUN=/usr/bin/php8.2 -q\nLOCK=/run/a.lock\nLIMIT=5m\nBIN=/opt";
+    for (command, warns) in [
+        ("$GET https://example.org/horse", true),
+        ("cd /srv && nice \"${GET}\" https://example.org/horse", true),
+        (". ./env; $REDIS -a horse save", true),
+        ("$RUN backup.php horse", false),
+        ("$PYTHON -m jobs.backup horse", false),
+        ("flock -n $LOCK timeout $LIMIT $BIN/backup $GET", false),
+        ("backup && $GET https://example.org/horse", false),
+        ("$BACKUP", false),
+    ] {
+        let doubts = |options| read(&format!("{variables}\n{options}\n@daily {command}"), false).doubts;
+        assert_eq!(doubts("").iter().any(|it| it.text.contains("if it is a secret")), warns, "{command}");
+        assert_eq!(doubts("# gms: name=x"), [], "{command}");
+    }
+}
+
+#[test]
 fn times_have_the_forms_of_real_crontabs() {
     for (line, expected) in [
         ("  05\t03 * *  *\tx", "05 03 * * * UTC"),
