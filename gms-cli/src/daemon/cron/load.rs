@@ -170,7 +170,14 @@ impl Loader<'_> {
         let bytes = gms_text::bytes_from(file, limits::CRONTAB)?;
         self.bytes += bytes.len() as u64;
         // Comments may be in any encoding, so the parser judges each line.
-        Ok(gms_text::decode(&bytes))
+        let text = gms_text::decode(&bytes);
+        // Read as UTF-16, a line that `echo` has appended loses its newline, and could vanish in a comment.
+        if bytes.ends_with(b"\n") && !text.ends_with('\n') {
+            return Err(io::Error::other(
+                "it begins as UTF-16, but its last newline is not: save it as UTF-8",
+            ));
+        }
+        Ok(text)
     }
 
     /// Refuses a file or a folder that has other `writers`.

@@ -136,6 +136,20 @@ fn pipes_and_long_comments_still_work() {
 }
 
 #[test]
+fn a_line_appended_to_utf16_does_not_vanish() {
+    let folder = Folder::new();
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        let saved: Vec<u8> = "\u{feff}@daily true\r\n# the end".encode_utf16().flat_map(order).collect();
+        folder.write("crontab", &saved);
+        folder.says("cron --check crontab", 0, "true-");
+        for appended in ["@daily date\n", "\n@daily date\n"] {
+            folder.write("crontab", [&saved, appended.as_bytes()].concat());
+            folder.says("cron --check crontab", 2, "save it as UTF-8");
+        }
+    }
+}
+
+#[test]
 fn damage_changes_no_name() {
     let folder = Folder::new();
     // Half a surrogate pair stands for each `§`.
