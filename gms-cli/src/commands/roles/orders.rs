@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind};
-use gms_api::{Job, JobResult, Ordered, Role};
+use gms_api::{Job, JobResult, JobState, Ordered, Role};
 use gms_core::clock;
 use gms_core::roles::label;
 
@@ -23,7 +23,7 @@ const SILENCE_MAX: Duration = Duration::from_mins(1);
 const START_PATIENCE: Duration = Duration::from_secs(5);
 /// The exit code if the run has no known result: `EX_TEMPFAIL`, which `gms lock` also uses.
 const NO_RESULT: Code = Code::OfProgram(75);
-/// The exit code if the run timed out, as in `timeout(1)`.
+/// The exit code if the run or its work in the background timed out, as in `timeout(1)` and `gms lock`.
 const TIMED_OUT: Code = Code::OfProgram(124);
 
 pub(super) fn acknowledge(args: &OrderArgs) -> Result<(), Failure> {
@@ -48,13 +48,7 @@ pub(super) fn run(args: &OrderArgs, waits: bool) -> Result<Code, Failure> {
     })?;
     let took = result.duration_ms.map(|ms| format!(" after {}", words::took(ms)));
     let (code, how) = match (result.exit_code, result.outcome.as_str()) {
-        (_, "killed") => {
-            // Scripts rely on getting the program's code, as from `gms lead --exit`.
-            output::warn(&format!(
-                "{name} left work in the background, which gms killed: the run has failed"
-            ));
-            return Ok(Code::Success);
-        }
+        (_, "killed") => (TIMED_OUT, "left work in the background, which gms killed".into()),
         (Some(0), _) => {
             output::one_line(&format!("{name} succeeded{}", took.unwrap_or_default()))?;
             return Ok(Code::Success);
@@ -101,13 +95,19 @@ fn order(
 }
 
 /// Waits until an idle owner has started the run. That is the only way to detect a client that ignores
-/// the request.
+/// the request. A job that only waits for a takeover is no failure.
 fn confirm_start(member: &Blocking, role: &str) -> Result<(), Failure> {
     let asked_at = clock::now();
-    while let Ok(Role { owner: Some(_), job: Some(job), .. }) =
-        member.ask(async |client| client.role(role).await)
+    while let Ok(Role { owner, job: Some(job), .. }) = member.ask(async |client| client.role(role).await)
         && awaits_start(&job)
     {
+        if job.state == JobState::Orphaned {
+            let name = label(role);
+            return Err(Failure::fault(format!("no host has {name}. The request stays until one starts it")));
+        }
+        if owner.is_none() {
+            break;
+        }
         let waited = clock::now().since(asked_at);
         if waited >= START_PATIENCE
             && let Some(why) = why_not_started(&job)

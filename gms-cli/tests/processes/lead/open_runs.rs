@@ -141,12 +141,26 @@ fn killed_work_is_reported() {
     both_ways(|host, lead| {
         let flags = "--wait-for-background=false --stop-timeout 10ms --retries 3";
         let _job = start(host, &format!("{} {flags} {HOOK}", lead("b")), "sleep 1000 &");
-        host.expect("gms roles run x --wait", 0, "left work in the background");
+        host.expect("gms roles run x --wait", 124, "left work in the background");
         host.wait_for("notices", "killed 0\n");
         host.expect("gms status", 1, "wait-for-background");
         let result = "manual: exited with 0, but its work in the background was killed";
         host.expect("gms roles logs x --failed", 0, result);
     });
+}
+
+#[test]
+fn a_request_fails_while_no_host_has_the_job() {
+    let host = Host::start();
+    let lead = "gms lead x --at $GMS_AT --schedule @yearly -- sh -c 'echo ran >> runs'";
+    let mut job = host.spawn(lead);
+    host.wait_text("jobs run x --wait", "succeeded");
+    job.signal(Signal::TERM);
+    job.ended();
+    host.wait_text("jobs", "orphaned");
+    host.expect("gms jobs run x", 1, "no host has x. The request stays");
+    let _job = host.spawn(lead);
+    host.wait_for("runs", "ran\nran\n");
 }
 
 #[test]
