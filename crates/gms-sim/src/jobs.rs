@@ -30,9 +30,12 @@ pub(crate) type HostName = (Host, u32);
 
 /// These jobs are the versions of one unnamed line. Their names end in a checksum, as derived names do.
 pub(crate) const UNNAMED: Range<u8> = 240..255;
+/// These of them have a program in their names, so an edit may change their times too.
+pub(crate) const WITH_PROGRAM: Range<u8> = 248..UNNAMED.end;
 
 pub(crate) fn role_of(job: u8) -> String {
-    if UNNAMED.contains(&job) { format!("{PREFIX}{job:06x}") } else { format!("{PREFIX}{job}") }
+    let program = if WITH_PROGRAM.contains(&job) { "sync-" } else { "" };
+    if UNNAMED.contains(&job) { format!("{PREFIX}{program}{job:06x}") } else { format!("{PREFIX}{job}") }
 }
 
 /// The job state of the whole simulation.

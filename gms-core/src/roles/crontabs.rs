@@ -16,6 +16,7 @@
 pub(super) mod copy;
 mod edits;
 mod generations;
+mod pauses;
 
 use std::collections::BTreeSet;
 
@@ -101,6 +102,7 @@ pub(super) fn follow(
         next.observe_hosts(now_ms);
         next.follow_jobs(now_ms);
         next.follow_generations();
+        next.pass_pauses_on(now_ms);
     }
     next.write_hosts();
     next.changes.into_iter().map(|(role, state)| JobChange { role, state }).collect()
@@ -218,8 +220,9 @@ impl<'a> Reconciler<'a> {
         }
         let before = job_record.listing.map_or(Hold::Free, |it| it.hold);
         let mut listing = self.listing(role, job_record);
-        let (is_dropped, is_replaced) =
-            listing.as_mut().map_or((false, false), |it| self.count(it, offers, job_record.since_ms));
+        let (is_dropped, is_replaced) = listing
+            .as_mut()
+            .map_or((false, false), |it| self.count(role, it, job_record.since_ms, is_paused));
         let hold = match before {
             _ if !is_dropped => Hold::Free,
             Hold::Free if is_paused => Hold::HeldAndPaused,
@@ -277,20 +280,23 @@ impl<'a> Reconciler<'a> {
 
     /// Counts the live copies. Returns whether hosts have dropped the job, and whether hosts without it
     /// have replaced all that had it. Its last turn ended at `since_ms`.
-    fn count(&self, listing: &mut Listing, offers: &[CrontabOffer<'_>], since_ms: u64) -> (bool, bool) {
+    fn count(&self, role: &str, listing: &mut Listing, since_ms: u64, is_paused: bool) -> (bool, bool) {
+        let offers = self.offers(role);
         let LineOrigin { crontab: id, file, .. } = listing.origin;
         // A crontab decides nothing for the candidates outside it.
         let is_own = offers.iter().all(|it| it.is_some_and(|(_, report)| report.crontab == id));
         let Some(Crontab { hosts, copies, .. }) = self.crontabs.get(&id) else {
             return (is_own && listing.hold != Hold::Free, false);
         };
+        let may_have_heir = is_paused && listing.removed == 0;
+        let is_settled = |copy: &LiveCopy<'_>| !(may_have_heir && self.awaits_heir(role, (id, copy.version)));
         let (mut there, mut lack) = (0, 0);
         for copy in copies {
             let mut own =
                 lines(offers).filter(|(_, line)| (line.crontab, line.version) == (id, copy.version));
             if own.any(|(host, line)| host == copy.host || copy.files.is_valid(line.file)) {
                 there |= hosts.set(|it| it.id == copy.host);
-            } else if copy.is_whole && copy.files.is_valid(file) {
+            } else if copy.is_whole && copy.files.is_valid(file) && is_settled(copy) {
                 lack |= hosts.set(|it| it.id == copy.host);
             }
         }

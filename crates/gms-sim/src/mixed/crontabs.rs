@@ -14,7 +14,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use gms_core::wire::WireVersions;
 
-use crate::jobs::UNNAMED;
+use crate::jobs::{UNNAMED, WITH_PROGRAM};
 use crate::network::Host;
 use crate::scenario::{Fault, JobCommand, JobLine, Scenario, Via, WIRE_MIN};
 
@@ -258,7 +258,9 @@ impl Day<'_> {
             // An unedited line with the same times must go on as before.
             let own = Some(self.t * self.site.rng.u32(1..=4));
             let every = if self.one_in(2) { self.lines[0].every.or(own) } else { own };
-            let line = JobLine { every, ..self.line(UNNAMED.start) };
+            let first =
+                if self.site.scenario.seed.is_multiple_of(2) { UNNAMED.start } else { WITH_PROGRAM.start };
+            let line = JobLine { every, ..self.line(first) };
             for host in 0..self.units.len() {
                 self.site.push(Duration::ZERO, Fault::Job(JobLine { host, ..line }));
             }
@@ -270,7 +272,10 @@ impl Day<'_> {
     /// fails meanwhile.
     fn edit_unnamed_line(&mut self, mut at: Duration) -> Duration {
         let Some(old) = self.unnamed.filter(|old| UNNAMED.contains(&(old.job + 1))) else { return at };
-        let new = JobLine { job: old.job + 1, ..old };
+        // The old and the new times have some in common.
+        let is_retimed = WITH_PROGRAM.contains(&old.job);
+        let every = if is_retimed { Some(self.t * (2 + u32::from(old.job % 3))) } else { old.every };
+        let new = JobLine { job: old.job + 1, every, ..old };
         let mut hosts: Vec<Host> = (0..self.units.len()).collect();
         self.site.rng.shuffle(&mut hosts);
         let (restarts, goes_back) = (self.one_in(2), self.one_in(4));

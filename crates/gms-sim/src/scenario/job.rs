@@ -20,7 +20,8 @@ pub struct JobLine {
     /// The host whose crontab has the line.
     pub host: Host,
     /// The job's number. The cluster knows it as `job-0`, `job-1` and so on. The numbers 240 to 254 are
-    /// versions of one unnamed line, from `job-0000f0` on.
+    /// versions of one unnamed line, from `job-0000f0` on. From 248 on they name a program, as in
+    /// `job-sync-0000f8`.
     #[serde(default)]
     pub job: u8,
     /// The time between two runs. If omitted, the job is a service, which runs continuously.

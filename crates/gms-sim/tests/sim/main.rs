@@ -13,6 +13,7 @@ mod cluster;
 mod coverage;
 mod cuts;
 mod deltas;
+mod edits;
 mod files;
 mod first_start;
 mod founding;

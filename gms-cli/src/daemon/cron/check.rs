@@ -62,7 +62,7 @@ pub(super) fn command(args: &CronArgs) -> Result<Code, Failure> {
     output::one_line(&format!("{} {verdict}: {jobs}, version {version}", paths.join(" and ")))?;
     if let Some(task) = tasks.iter().find(|task| !task.entry.is_named) {
         output::one_line(&format!(
-            "A name such as {} changes with its command, so an edit loses the results and the pause of its job.",
+            "A name such as {} changes with its command, so an edit loses the results of its job, and can lose its pause.",
             task.entry.name
         ))?;
         output::line("Give each job a fixed name, in a line above it: # gms: name=NAME")?;

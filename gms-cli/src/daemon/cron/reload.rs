@@ -155,7 +155,7 @@ fn warn_of_renaming(old: &Roster, mut new: Roster) -> Roster {
         unnamed(&gone).zip(added.first().cloned()).or_else(|| gone.first().cloned().zip(unnamed(&added)));
     if let Some((gone, added)) = renamed {
         new.warnings.push(format!(
-            "{} is gone and {} is new. If they are one job, it has lost its results and its pause: \
+            "{} is gone and {} is new. If they are one job, it has lost its results, and perhaps its pause: \
              to prevent that, keep the name with \"# gms: name={0}\" above the line",
             gone.entry.name, added.entry.name
         ));

@@ -56,7 +56,7 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
     host.wait_for("log", "stays in force");
     host.crontab("c", &second);
     host.wait_for("words", "two");
-    host.wait_for("log", "it has lost its results and its pause");
+    host.wait_for("log", "it has lost its results");
     wait_until("the new job has run", || host.dir().join("new").exists());
     host.wait_output("status", |status| !status.contains("The crontab") && !status.contains("differs"));
 
@@ -71,9 +71,14 @@ fn an_edit_lets_runs_finish_and_a_bad_one_changes_nothing() {
 #[test]
 #[ignore = "slow, so .ci/run runs it"]
 fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
+    side_by_side(["1s", "2s"], edit_host_by_host);
+}
+
+/// Gives a line another command, and the period `every`.
+fn edit_host_by_host(every: &str) {
     let host = Host::start();
-    let line = |word| format!("@every 1s echo $GMS_SCHEDULED_AT {word} >> runs");
-    ["b", "c", "d"].iter().for_each(|file| host.crontab(file, &line("old")));
+    let line = |every, word| format!("@every {every} echo $GMS_SCHEDULED_AT {word} >> runs");
+    ["b", "c", "d"].iter().for_each(|file| host.crontab(file, &line("1s", "old")));
     let _hosts = [as_member(&host, "b"), as_client(&host, "c"), as_client(&host, "d")];
     let reloads = || host.read("log").matches("of the crontab is in force").count();
     let wait_for_runs = |count| {
@@ -84,7 +89,7 @@ fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
     wait_for_runs(2);
     // A new job skips its first 1.25 T.
     for (edits, file, runs) in [(1, "c", 8), (2, "b", 2)] {
-        host.crontab(file, &line("new"));
+        host.crontab(file, &line(every, "new"));
         wait_until("it has read the edit", || reloads() == 3 + edits);
         wait_for_runs(runs);
     }
@@ -92,6 +97,34 @@ fn an_edit_of_an_unnamed_line_runs_no_time_twice() {
     let runs = host.read("runs");
     let times: BTreeSet<_> = runs.lines().filter_map(|line| line.split(' ').next()).collect();
     assert_eq!(times.len(), runs.lines().count(), "{runs}");
+}
+
+//= docs/protocol.md#sc-19
+#[test]
+fn a_repair_of_an_unnamed_line_keeps_its_pause() {
+    side_by_side([as_member, as_client], |start| {
+        let host = Host::start();
+        let lines = |word, file| format!("@every 1s echo {word} >> runs\n@every 2s : > {file}");
+        let name_of = |stem: &str| {
+            let names = host.expect("gms cron --check b", 0, stem);
+            names.split_whitespace().find(|word| word.starts_with(stem)).unwrap().to_owned()
+        };
+        host.crontab("b", &lines("old", 1));
+        let _cron = start(&host, "b");
+        host.wait_for("runs", "old");
+        wait_until("the other line has run", || host.dir().join("1").exists());
+        for stem in ["echo-", "job-"] {
+            host.expect(&format!("gms jobs pause {}", name_of(stem)), 0, "");
+        }
+        host.crontab("b", &lines("new", 2));
+        // Nothing says that two lines without a known program are one.
+        wait_until("the other line runs again", || host.dir().join("2").exists());
+        let name = name_of("echo-");
+        host.wait_text(&format!("jobs show {name}"), "paused");
+        assert!(!host.read("runs").contains("new"));
+        host.expect(&format!("gms jobs resume {name}"), 0, "");
+        host.wait_for("runs", "new");
+    });
 }
 
 #[test]

@@ -8,18 +8,24 @@
 //! One edit may swap several lines with the same times. Their programs then say which belong together. If that
 //! leaves a line over, it may be new, so the proposer links none of them.
 //!
-//! Neither version is paused, because each must take over when the hosts of the other fail.
+//! An edit may change the times too. Then the program must be the same, and no other line may fit either job.
+//! Each keeps its own slots, and they share only those that both have.
+//!
+//! The proposer holds neither version back, because each must take over when the hosts of the other fail.
 //!
 //! The hard case is the edit's first moment. A host requests its jobs one by one, so the new job may have an
 //! owner before the view shows that the old one is gone there. So its first run waits for that answer.
 
 use crate::model::roles::crontab::{Generation, Hold, Listing};
-use crate::model::roles::job::{EntryAction, Progress};
+use crate::model::roles::job::{EntryAction, JobRecord, Progress};
 use crate::model::small_map::SmallMap;
 use crate::model::token::Token;
 use crate::view::roles::decoded::StoredJob;
 use crate::view::roles::table::Owner;
 use crate::view::{Having, View, ViewId};
+
+/// What a derived name has in place of a program that `gms cron` has not found.
+const UNKNOWN_PROGRAM: &str = "job";
 
 /// How a job gives way to another version of its line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,26 +49,29 @@ pub(in crate::roles) struct Edits<'a> {
 
 /// A scheduled job of a crontab.
 #[derive(Clone, Copy)]
-struct Line<'a> {
-    role: &'a str,
+pub(super) struct Line<'a> {
+    pub(super) role: &'a str,
     schedule: &'a str,
-    listing: Listing,
+    pub(super) listing: Listing,
     generation: Generation,
-    progress: &'a Progress,
+    pub(super) progress: &'a Progress,
     /// The view that last changed its state.
     since: ViewId,
 }
 
 impl<'a> Line<'a> {
     fn new(job: &'a StoredJob) -> Option<Self> {
-        let record = job.record.as_ref()?;
+        Self::of_record(&job.role, job.record.as_ref()?, job.since)
+    }
+
+    pub(super) fn of_record(role: &'a str, record: &'a JobRecord, since: ViewId) -> Option<Self> {
         Some(Self {
-            role: &job.role,
+            role,
             schedule: record.schedule.as_deref()?,
             listing: record.listing?,
             generation: record.generation?,
             progress: record.progress.as_ref()?,
-            since: job.since,
+            since,
         })
     }
 
@@ -71,11 +80,11 @@ impl<'a> Line<'a> {
     }
 
     /// Whether an edit of a command, or of a name, could have turned the `old` line into this one.
-    fn may_follow(&self, old: &Self) -> bool {
+    pub(super) fn may_follow(&self, old: &Self) -> bool {
         let (one, another) = (self.listing.origin, old.listing.origin);
         self.generation.own > old.generation.newest_sibling
             && (one.crontab, one.file) == (another.crontab, another.file)
-            && self.schedule == old.schedule
+            && (self.schedule == old.schedule || self.has_program_of(old))
             && (derived_stem(self.role).is_some() || derived_stem(old.role).is_some())
     }
 
@@ -89,9 +98,41 @@ impl<'a> Line<'a> {
         self.listing.hold == Hold::Free && self.listing.hidden_ms.is_none()
     }
 
+    pub(super) fn has_had_run(&self) -> bool {
+        self.progress.running.is_some() || self.progress.last_result().is_some()
+    }
+
+    pub(super) fn has_program_of(&self, other: &Self) -> bool {
+        // In a folder, the file's name comes first.
+        self.stem() == other.stem() && self.stem().rsplit('.').next() != Some(UNKNOWN_PROGRAM)
+    }
+
     /// The name without a checksum: the program, or what the user calls the job.
     fn stem(&self) -> &'a str {
         derived_stem(self.role).unwrap_or(self.role)
+    }
+
+    /// Returns the other versions of this line. `swapped_with` lists the lines that may have taken a line's
+    /// place, or left theirs to it.
+    pub(super) fn versions(&self, swapped_with: impl Fn(&Self) -> Vec<Self>) -> Vec<Self> {
+        let with_same_times = |line: &Self| -> Vec<_> {
+            swapped_with(line).into_iter().filter(|other| other.schedule == line.schedule).collect()
+        };
+        let swapped = with_same_times(self);
+        let is_namesake = |other: &Self| other.stem() == self.stem();
+        let namesakes: Vec<_> = swapped.iter().copied().filter(is_namesake).collect();
+        match (&namesakes[..], &swapped[..]) {
+            ([other, ..], _) => {
+                let own_side = with_same_times(other).into_iter().filter(is_namesake).count();
+                if own_side == namesakes.len() { namesakes } else { Vec::new() }
+            }
+            ([], [other]) if with_same_times(other).len() == 1 => swapped,
+            ([], []) => match swapped_with(self)[..] {
+                [retimed] if swapped_with(&retimed).len() == 1 => vec![retimed],
+                _ => Vec::new(),
+            },
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -118,7 +159,7 @@ impl<'a> Edits<'a> {
             return None;
         };
         let line = Line::new(self.view.remembered_job(role)?)?;
-        let versions = self.versions(&line, slot_ms);
+        let versions = line.versions(|line| self.swapped_with(line, slot_ms));
         let is_retry = slot_ms <= line.progress.through_ms();
         if !is_retry && versions.iter().any(|other| self.has_taken(other, slot_ms)) {
             return Some(Yield::Slot { next_ms });
@@ -140,21 +181,7 @@ impl<'a> Edits<'a> {
         line.progress.running.is_some() && self.progress(line).running.is_none()
     }
 
-    /// Returns the other versions of a line that matter for this slot.
-    fn versions(&self, line: &Line<'a>, slot_ms: u64) -> Vec<Line<'a>> {
-        let swapped = self.swapped_with(line, slot_ms);
-        let is_namesake = |other: &Line<'_>| other.stem() == line.stem();
-        let namesakes: Vec<_> = swapped.iter().copied().filter(is_namesake).collect();
-        match (&namesakes[..], &swapped[..]) {
-            ([other, ..], _) => {
-                let own_side = self.swapped_with(other, slot_ms).into_iter().filter(is_namesake).count();
-                if own_side == namesakes.len() { namesakes } else { Vec::new() }
-            }
-            ([], [other]) if self.swapped_with(other, slot_ms).len() == 1 => swapped,
-            _ => Vec::new(),
-        }
-    }
-
+    /// Returns the lines that are swapped with this one, and matter for this slot.
     fn swapped_with(&self, line: &Line<'a>, slot_ms: u64) -> Vec<Line<'a>> {
         let matters = |other: &Line<'_>| {
             other.is_swapped_with(line)
@@ -192,8 +219,11 @@ impl<'a> Edits<'a> {
     /// unrelated after all, an edit on one host then costs the others no run. The name breaks a tie.
     fn goes_first(&self, other: &Line<'_>, line: &Line<'_>, slot_ms: u64) -> bool {
         let progress = self.progress(other);
+        // With other times, it may not have this slot, and its next may be a day away.
+        let is_due = other.schedule == line.schedule || progress.next_ms.is_some_and(|it| it <= slot_ms);
         let rank = |it: &Line<'_>| it.listing.have.count_ones();
         (rank(other), other.role) > (rank(line), line.role)
+            && is_due
             && self.view.owner_record(other.role).is_some()
             && progress.paused_ms.is_none()
             && progress.from_ms < slot_ms
@@ -201,7 +231,7 @@ impl<'a> Edits<'a> {
 
     /// Whether a job is new, and its host has not said yet if it keeps a job that resembles it.
     fn may_replace_another(&self, line: &Line<'_>) -> bool {
-        if line.progress.running.is_some() || line.progress.last_result().is_some() {
+        if line.has_had_run() {
             return false;
         }
         let is_requested =
@@ -213,7 +243,7 @@ impl<'a> Edits<'a> {
 }
 
 /// Returns the first part of a name that ends as `gms cron` derives it: in six hex digits, and perhaps a count.
-fn derived_stem(name: &str) -> Option<&str> {
+pub(super) fn derived_stem(name: &str) -> Option<&str> {
     let is_checksum =
         |part: &str| part.len() == 6 && part.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
     let (rest, last) = name.rsplit_once('-')?;

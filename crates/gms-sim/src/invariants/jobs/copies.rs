@@ -15,7 +15,7 @@ use gms_core::roles::{JobState, Order};
 use gms_core::{Timestamp, Token, View};
 
 use crate::coverage::{Exemption, Tally};
-use crate::jobs::{HostName, Record, role_of};
+use crate::jobs::{HostName, Record, UNNAMED, role_of};
 use crate::observe::{Look, Observer};
 
 use super::backups::Backups;
@@ -162,6 +162,8 @@ impl MajorityOfCopies {
     }
 
     fn judge(&mut self, now: Timestamp, view: &View, number: u8) -> Result<(), String> {
+        let may_inherit_pause =
+            UNNAMED.contains(&number) && self.jobs.range(UNNAMED).any(|(_, version)| version.was_paused);
         let (job, role) = (self.jobs.get_mut(&number).expect("it is listed"), role_of(number));
         let count = |is_sure: bool, is: fn(&Line) -> bool| {
             let counts = |host| self.hosts.get(host).is_some_and(|until| !is_sure || now < *until);
@@ -183,7 +185,7 @@ impl MajorityOfCopies {
         let is_paused = view.role_mark(&role).and_then(|job_record| job_record.progress?.paused_ms).is_some();
         let is_unnamed = !matches!(status.state, JobState::Dropped | JobState::Running)
             && !status.candidacies.is_empty()
-            && (job.must_be_held || is_paused && !job.was_paused);
+            && (job.must_be_held || is_paused && !job.was_paused && !may_inherit_pause);
         let is_gone = have > 0 && view.role_mark(&role).is_none();
         match reason {
             Some(reason) if status.state == JobState::Dropped => {
