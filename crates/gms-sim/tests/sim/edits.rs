@@ -114,3 +114,14 @@ fn a_line_that_comes_back_inherits_no_hold() {
         assert!(last.slot_ms > progress(&world, 249).from_ms && last.slot_ms % 2_000 == 0, "{last:?}");
     }
 }
+
+#[test]
+//= docs/protocol.md#sc-19
+fn a_request_that_waited_for_a_failed_attempt_is_planned_again() {
+    // The old line's attempt hangs for 20 s. An invariant finds a start that is too late.
+    let old = "{ at = '0s', do = 'job', hosts = '0-2', job = 248, every = '2s', hangs = 1, fails = 1, retries = 1 },";
+    let new = "{ at = '12s', do = 'job', hosts = '0-2', job = 249, every = '2s', start_within = '3s' },";
+    for world in after(30, "2s", &[old, &remove(12, "'0-2'", 248), new]) {
+        assert!(progress(&world, 249).finished > 0);
+    }
+}

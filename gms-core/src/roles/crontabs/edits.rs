@@ -176,9 +176,9 @@ impl<'a> Edits<'a> {
         (versions.iter().any(is_newer) || retired.any(is_newer)).then_some(Yield::Plan)
     }
 
-    /// Whether this very change ends the line's run.
+    /// Whether this very change ends the line's attempt. Its run stays open if a retry may follow.
     fn has_just_ended(&self, line: &Line<'_>) -> bool {
-        line.progress.running.is_some() && self.progress(line).running.is_none()
+        line.progress.running.is_some() && self.progress(line).running != line.progress.running
     }
 
     /// Returns the lines that are swapped with this one, and matter for this slot.
