@@ -38,7 +38,7 @@ impl HealthUrl {
     fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if text.contains(|c: char| !c.is_ascii_graphic()) {
-            return Err(format!("a URL has only ASCII, and %20 for a space: {SHAPE}"));
+            return Err("a URL has only ASCII, and %20 for a space; a command belongs in health_cmd".into());
         }
         let url = Self(text.parse().map_err(|error| format!("this is no URL ({error}): {SHAPE}"))?);
         let has_host = url.0.host().is_some_and(|host| !host.is_empty());

@@ -93,7 +93,8 @@ pub(crate) async fn once(
     if run.had_daemons && !std::mem::replace(&mut standby.has_warned_of_daemons, true) {
         tracing::warn!(
             role = job.role,
-            "the program left a daemon, which gms stopped: if that has work to do, keep it in the foreground"
+            "the program left a daemon, which gms stopped: if that has work to do, keep it in the foreground, \
+             or set wait-for-background=true"
         );
     }
     let ended = run.conclude(ended);
