@@ -80,6 +80,20 @@ fn expand<'a, L: KeyType>(prk: &'a Prk, info: &'a [&'a [u8]], length: L) -> ring
     prk.expand(info, length).expect("no key is longer than 255 hashes")
 }
 
+impl PartialEq for Key {
+    /// Two keys can have one fingerprint, so this compares a longer value that each derives.
+    fn eq(&self, other: &Self) -> bool {
+        let digest = |key: &Self| {
+            let mut digest = [0; SECRET_BYTES];
+            expand(&key.prk, &[b"gms comparison"], HKDF_SHA256)
+                .fill(&mut digest)
+                .expect("it asks for one hash");
+            digest
+        };
+        digest(self) == digest(other)
+    }
+}
+
 /// The length of a fingerprint.
 struct Two;
 
@@ -143,7 +157,7 @@ impl fmt::Display for Protection {
 ///
 /// One entry may be `insecure`, which stands for plaintext. A running cluster can thus turn on
 /// encryption by an ordinary key rotation, from `insecure` to its first key.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct KeyRing {
     entries: Vec<Option<Key>>,
 }
@@ -223,6 +237,13 @@ mod tests {
         assert_eq!(key.fingerprint(), testing::key(1).fingerprint());
         assert_eq!(format!("{key:?}"), format!("Key({key})"));
         assert_eq!(key.to_string().len(), 4);
+    }
+
+    #[test]
+    fn keys_with_one_fingerprint_may_differ() {
+        let lookalike = Key { fingerprint: testing::key(1).fingerprint, ..testing::key(2) };
+        assert_eq!(testing::key(1), testing::key(1));
+        assert_ne!(testing::key(1), lookalike);
     }
 
     #[test]

@@ -158,6 +158,10 @@ impl DatagramCrypto {
 
     /// Replaces the keys. Also changes the salt, so that restoring a removed key allows no replays.
     pub(crate) fn set_keys(&mut self, keys: SharedRing) {
+        // With a new salt, each peer's next datagram would count as forged.
+        if keys == self.keys {
+            return;
+        }
         self.keys = keys;
         self.change_salt();
     }

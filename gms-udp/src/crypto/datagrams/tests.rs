@@ -266,6 +266,14 @@ fn a_cluster_changes_its_key_in_three_steps() {
 }
 
 #[test]
+fn unchanged_keys_cost_no_challenge() {
+    let (mut a, mut b) = (with_keys(&[1]), with_keys(&[1]));
+    deliver(&mut a, &mut b, "one");
+    b.set_keys(ring(&[1]));
+    assert_eq!(deliver(&mut a, &mut b, "two"), ("two".into(), 0));
+}
+
+#[test]
 fn it_is_known_who_uses_which_key() {
     let (mut a, mut b) = (with_keys(&[1]), with_keys(&[2, 1, 0]));
     deliver(&mut a, &mut b, "one");
@@ -286,7 +294,7 @@ fn it_is_known_who_uses_which_key() {
 fn strangers_use_up_no_challenges_of_members() {
     let (mut a, mut b) = (with_keys(&[1]), with_keys(&[1]));
     deliver(&mut a, &mut b, "one");
-    b.set_keys(ring(&[1]));
+    b.set_keys(ring(&[1, 2]));
     let forged = seal(&mut with_keys(&[1]), B, "two");
     let answers = (10..)
         .take(2 * ANSWERS as usize)
