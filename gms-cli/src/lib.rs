@@ -39,6 +39,7 @@ use crate::tools::{demo, diagram, simulate};
 
 /// Runs the program with the arguments of this process.
 pub fn main() -> ExitCode {
+    run::note_early_hangups();
     // Helper processes stop a job's program if gms dies. Hooks have none, so a panic must kill them.
     exit::at_any_panic(guard::kill_all_hooks);
     guard::become_check();

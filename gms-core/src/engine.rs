@@ -600,6 +600,10 @@ impl Engine {
     /// inputs.
     pub fn advance(&mut self, now: Timestamp) {
         if self.has_unsent_tags && self.node.view().is_some() {
+            // The drain of the service that the tags describe changes with them.
+            if self.setup.drains != self.node.me().drains {
+                self.handle(now, Input::Command(Command::Drain(self.setup.drains)));
+            }
             self.handle(now, Input::Command(Command::SetTags(self.setup.tags.clone())));
         }
         self.clients.advance(now, &mut self.node);

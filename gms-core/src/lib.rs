@@ -133,7 +133,7 @@ pub use runtime::state_dir::check_state_dir;
 #[cfg(feature = "runtime")]
 #[doc(inline)]
 pub use runtime::{
-    Advertise, AskError, Builder, ClientClaim, ClientSession, EventStream, Gms, Histogram, JobError,
+    Advertise, AskError, Builder, ClientClaim, ClientSession, Drains, EventStream, Gms, Histogram, JobError,
     JobResult, JoinError, Lease, Measured, MemberChange, MemberStream, Network, NetworkError, Question,
     Reporter, Role, RoleError, ServingList, ServingStream, Shards, StampedEvent, StartError, Stats, Turn,
     Watchdog, address, metrics, trace,

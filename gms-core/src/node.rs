@@ -705,6 +705,7 @@ impl Node {
         let row = |(name, answer)| SeedRow { name, member: None, is_reachable: false, answer };
         Status {
             me: self.me().clone(),
+            is_pending: false,
             state: self.state(),
             view: None,
             quorum: nobody,

@@ -33,8 +33,8 @@ pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles
 pub use names::Names;
 pub use removals::Removals;
 pub use replies::{
-    accepted, checked, claim, ended_claim, healthy, left, limit_accepted, member_accepted, move_accepted,
-    problem, ready, renewal, seeds_step, tags_accepted,
+    accepted, checked, claim, drain_accepted, ended_claim, healthy, left, limit_accepted, member_accepted,
+    move_accepted, problem, ready, renewal, seeds_step, tags_accepted,
 };
 pub use status::{mark_quiet, mark_shown, member, seeds, step_after_why, timing, view, warning};
 pub use survey::{SMALL_CLUSTER, Survey};

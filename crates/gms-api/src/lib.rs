@@ -101,8 +101,8 @@ pub use view::{
     WireVersions,
 };
 pub use writes::{
-    Accepted, Checked, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest, TagsAccepted,
-    TagsRequest,
+    Accepted, Checked, Drains, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest,
+    TagsAccepted, TagsRequest,
 };
 
 #[cfg(test)]

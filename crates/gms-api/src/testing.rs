@@ -144,6 +144,7 @@ pub fn alone() -> Status {
     };
     Status {
         me,
+        is_pending: false,
         state: State::Member,
         view: Some(Arc::new(view)),
         quorum: QuorumReport { seeds_reachable: 1, seeds_needed: 1, seeds_total: 1, unreachable: Vec::new() },

@@ -34,6 +34,9 @@ pub struct View {
     /// Whether this answer may be out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
+    /// True while this member reloads, or its last change of tags, services or drains is not in `members` yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
     /// Names this process while it may have started behind a cut, and lack most members. Only with `--members-only`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partial: Option<String>,

@@ -27,6 +27,22 @@ pub struct MemberAccepted {
     /// For the removal of a member that has failed before: the members that could not be told.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untold: Option<Vec<String>>,
+    /// For a drain or its end: what is drained on this member now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drains: Option<Drains>,
+}
+
+/// What operators have drained on one member.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Drains {
+    /// Whether the whole member is drained.
+    pub host: bool,
+    /// The services with a drain of their own, including those that the member lacks now.
+    pub services: Vec<String>,
+    /// Why a restart of the member may undo this order. Absent if it is stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unstored: Option<String>,
 }
 
 /// Why a member is suspected or removed.

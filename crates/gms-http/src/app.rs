@@ -93,6 +93,8 @@ pub struct Remarks {
     pub warnings: Vec<gms_api::Warning>,
     /// What is worth knowing.
     pub notes: Vec<gms_api::Warning>,
+    /// Whether a reload has begun, and may still change the services.
+    pub is_reloading: bool,
 }
 
 /// Tells which cluster keys a transport uses, by their fingerprints.

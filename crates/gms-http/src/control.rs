@@ -20,8 +20,8 @@ use gms_core::transport::CertificateStatus;
 use gms_core::view::View;
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, ClientSession, CommandError, ForgetError, Gms, MoveError, OrderError,
-    SeedsError, Stats, Token,
+    AskError, ClaimError, ClientClaim, ClientSession, CommandError, Drains, ForgetError, Gms, MoveError,
+    OrderError, SeedsError, Stats, Token,
 };
 use tokio::time::{sleep, timeout};
 
@@ -128,7 +128,7 @@ pub(crate) trait Control: Send + Sync + 'static {
     /// Gives a scheduled job an order, and waits for the view that has it.
     async fn order(&self, role: String, order: Order) -> Result<Progress, OrderError>;
     /// Starts or ends the drain of one service, or else of the member.
-    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError>;
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<Drains, CommandError>;
     /// Keeps the cluster at a wire version, or lets it use the newest again.
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError>;
     /// Opens a claim for a client.
@@ -285,7 +285,7 @@ impl Control for Gms {
         self.control_job(role, order).await
     }
 
-    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<Drains, CommandError> {
         Self::order_drain(self, service, drains).await
     }
 

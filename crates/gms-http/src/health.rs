@@ -27,8 +27,12 @@ impl App {
 
     /// The same without the past, which only a verdict needs.
     pub(crate) async fn present_state(&self) -> Result<LocalState, Problem> {
+        // Read first, because a reload may end between the status and a later look.
+        let is_reloading = self.extras.remarks.as_ref().is_some_and(|it| it.borrow().is_reloading);
         let (warnings, status) = (self.warnings().await?, self.status().await?);
-        Ok(self.state_of(status, warnings))
+        let mut local = self.state_of(status, warnings);
+        local.view.pending |= is_reloading;
+        Ok(local)
     }
 
     /// The same from a `status` and `warnings` that the caller has read.

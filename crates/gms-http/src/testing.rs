@@ -12,8 +12,8 @@ use gms_core::roles::{ClaimRequest, ClaimState, MoveRefusal, Order, Progress};
 use gms_core::seeds::{RecoveryRefusal, SeedChange, SeedChangeRefusal, SeedList, SeedName, SeedProgress};
 use gms_core::wire::WireVersion;
 use gms_core::{
-    AskError, ClaimError, ClientClaim, CommandError, ForgetError, MoveError, OrderError, SeedsError, Stats,
-    Token,
+    AskError, ClaimError, ClientClaim, CommandError, Drains, ForgetError, MoveError, OrderError, SeedsError,
+    Stats, Token,
 };
 use serde_json::json;
 
@@ -141,9 +141,9 @@ impl Control for Fake {
         Ok(Progress::default())
     }
 
-    async fn drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
+    async fn drain(&self, service: Option<String>, drains: bool) -> Result<Drains, CommandError> {
         self.note(format!("drain {drains}{}", service.map_or_default(|name| format!(" {name}"))));
-        Ok(())
+        Ok(Drains::default())
     }
 
     async fn limit_wire_version(&self, newest: Option<WireVersion>) -> Result<(), CommandError> {

@@ -108,12 +108,17 @@ impl Cli {
             crate::package::allow_socket();
         }
         let has_default_timeout = is_default(&matches, "timeout");
+        let overrides_services = is_given(&matches, "service_lists");
         let mut warnings = Vec::from_iter(timeout::doubt(&matches));
         let mut cli = Self::from_arg_matches_mut(&mut matches)
             .map_err(|error| Misread::Args(error.format(&mut command)))?;
         warnings.extend(lists::split(&mut cli.command));
         if matches!(cli.command, Command::Run(_)) {
             warnings.extend(environment::doubt());
+        }
+        if let Some(run) = cli.command.member_mut() {
+            settings.keep_in(run);
+            run.overrides_services = overrides_services;
         }
         let member = cli.command.member_mut().map(|run| &*run);
         warnings.extend(member.into_iter().flat_map(settings::without_effect));
@@ -158,6 +163,14 @@ fn is_default(matches: &clap::ArgMatches, flag: &str) -> bool {
         return is_default(inner, flag);
     }
     matches.ids().any(|id| id == flag) && matches.value_source(flag) == Some(ValueSource::DefaultValue)
+}
+
+/// Whether the command line or a variable sets `flag`.
+fn is_given(matches: &clap::ArgMatches, flag: &str) -> bool {
+    if let Some((_, inner)) = matches.subcommand() {
+        return is_given(inner, flag);
+    }
+    matches.ids().any(|id| id == flag) && !is_default(matches, flag)
 }
 
 /// Why a command line can't be understood.

@@ -264,8 +264,8 @@ Examples:
   gms drain --wait && reboot
   gms drain web && systemctl restart web && gms undrain web
 
-A clean stop of the member ends its drains. With a state directory, a crash
-does not.";
+With a state directory, only gms undrain SERVICE ends a service's drain. The
+member's own also ends with a clean stop, but not with a crash.";
 
 /// Arguments of `gms drain`.
 #[derive(Args, Clone, Debug)]
@@ -273,7 +273,7 @@ does not.";
 pub(crate) struct DrainWaitArgs {
     /// Return only when the member has no role or lock left, however long that takes
     ///
-    /// For a service, return when the cluster has its drain.
+    /// It also waits until followers can know of the drain. For a service, it waits only for that.
     #[arg(long)]
     pub(crate) wait: bool,
     #[command(flatten)]

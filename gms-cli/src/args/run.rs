@@ -2,6 +2,7 @@
 //!
 //! `-h` shows the flags without `hide_short_help`: about ten, all under the heading `Options`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
@@ -78,6 +79,12 @@ pub(crate) struct RunArgs {
     /// The `--alone` of the commands that have it.
     #[arg(skip)]
     pub(crate) is_alone: bool,
+    /// What `gms.toml` said when these arguments were read.
+    #[arg(skip)]
+    pub(crate) file_values: BTreeMap<String, Vec<String>>,
+    /// Whether a flag or a variable names the services, which wins over that file.
+    #[arg(skip)]
+    pub(crate) overrides_services: bool,
     /// Name of this member, unique in the cluster [default: host name]
     #[arg(long, env = "GMS_NAME", value_name = "NAME")]
     pub(crate) name: Option<String>,
@@ -280,7 +287,7 @@ pub(crate) struct MemberArgs {
     /// Keep only a member list, which starts and heals without an operator
     ///
     /// Each side of a partition has its own list, so the member refuses roles, locks and jobs. It needs
-    /// `--join any:` and `--cluster`, and ignores `--state-dir`. Give it to all members.
+    /// `--join any:` and `--cluster`, and needs no `--state-dir`. Give it to all members.
     #[arg(long, env = "GMS_MEMBERS_ONLY", value_parser = BoolishValueParser::new(), hide_short_help = true)]
     pub(crate) members_only: bool,
     /// Name of this seed in the list, for a seed that can't reach itself

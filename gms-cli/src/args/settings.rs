@@ -213,6 +213,21 @@ impl Settings {
         values.filter_map(|text| services::parse(text).ok()).flat_map(|list| list.0).collect()
     }
 
+    /// Lets a member compare each reload with the file from which its arguments come.
+    pub(super) fn keep_in(self, args: &mut RunArgs) {
+        args.file_values = self.values;
+    }
+
+    /// The settings that were [kept](Self::keep_in) in these arguments.
+    pub(crate) fn of_start(args: &RunArgs) -> Self {
+        Self { values: args.file_values.clone(), ..Self::default() }
+    }
+
+    /// The flags that the file sets.
+    pub(crate) fn flags(&self) -> impl Iterator<Item = &str> {
+        self.values.keys().map(String::as_str)
+    }
+
     /// Whether the file sets this flag.
     pub(crate) fn has(&self, flag: &str) -> bool {
         self.values.contains_key(flag)

@@ -129,6 +129,9 @@ fn warn_if_few_serve(view: &View, wanted: usize) {
 /// Says what does not serve: that `service`, or else the member or any of its services.
 fn not_serving(view: &View, service: Option<&str>) -> Option<String> {
     let me = &view.me;
+    if view.pending {
+        return Some(format!("the cluster does not have the last change of {me} yet (see gms status)"));
+    }
     let own = view.members.iter().find(|it| it.id == view.id);
     let Some((own, state)) = own.and_then(|own| Some((own, own.service.as_ref()?))) else {
         return Some(format!("{me} does not say whether it serves"));

@@ -21,6 +21,7 @@ mod default_dir;
 mod demo;
 mod deployments;
 mod doctor;
+mod drains;
 mod durable;
 mod embedded;
 mod expiry;

@@ -111,7 +111,7 @@ fn a_reload_changes_the_services_or_nothing() {
 
 #[test]
 //= docs/protocol.md#fd-46
-fn a_crash_ends_no_drain_and_a_stop_ends_all() {
+fn a_crash_ends_no_drain_and_a_stop_only_the_hosts() {
     for is_members_only in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let (addr, state) = (free_addr(), dir.file("state"));
@@ -125,7 +125,7 @@ fn a_crash_ends_no_drain_and_a_stop_ends_all() {
         for (drain, signal, states) in [
             ("drain web", Signal::KILL, "redis=serving web=draining"),
             ("drain", Signal::KILL, "redis=draining web=draining"),
-            ("drain", Signal::TERM, "redis=serving web=serving"),
+            ("drain", Signal::TERM, "redis=serving web=draining"),
         ] {
             eventually(&mut ask(&a, drain), 0, "drains");
             a.end_by(signal);

@@ -118,6 +118,8 @@ impl SeedRow {
 pub struct Status {
     /// This incarnation's record.
     pub me: Member,
+    /// Whether the view lacks this member's last change of its tags, services or drain.
+    pub is_pending: bool,
     /// This member's lifecycle state.
     pub state: State,
     /// The installed view, if any.

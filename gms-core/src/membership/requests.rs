@@ -182,6 +182,8 @@ pub(crate) struct OwnRequests {
     /// When to send to all voters (`View::voters`). A new view does not reset this timer. Busy
     /// locks cause a stream of views, which would keep it from ever firing.
     all_at: Option<Timestamp>,
+    /// The version of the record that last changed its tags or its drain.
+    news_version: Option<u32>,
 }
 
 impl OwnRequests {
@@ -212,7 +214,18 @@ impl OwnRequests {
     /// Requests an update to the next version of `record`, even if its content is unchanged.
     pub(crate) fn update(&mut self, facts: &Facts, mut record: Member) {
         record.version = record.version.wrapping_add(1);
+        let before = self.record(facts);
+        if record.tags != before.tags || record.drains != before.drains {
+            self.news_version = Some(record.version);
+        }
         self.start(facts, ChangeRequest::Update(Arc::new(record)));
+    }
+
+    /// Whether the view lacks the last change of this member's tags or drain. Equal content would prove
+    /// nothing, because a change and its reversal may both be under way.
+    pub(crate) fn has_pending_news(&self, facts: &Facts) -> bool {
+        let lacks = |version: u32| version.wrapping_sub(facts.me.version).cast_signed() > 0;
+        self.pending().is_some() && self.news_version.is_some_and(lacks)
     }
 
     /// Returns the pending record, and since when an update has been pending.

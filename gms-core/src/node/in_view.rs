@@ -575,6 +575,7 @@ impl InView {
         let outdated = self.facts.view.records().filter(|m| !has_list(m));
         Status {
             me: self.facts.me.clone(),
+            is_pending: self.own_requests.has_pending_news(&self.facts),
             state: match self.state(is_arriving) {
                 // After a pause, the lease may have expired before the node has run again.
                 State::Member if lease.is_none() => State::Isolated,

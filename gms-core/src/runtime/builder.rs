@@ -181,8 +181,8 @@ impl Builder {
     /// Makes [replicas](Self::join) keep only a member list. Their cluster starts by itself, and
     /// heals after any loss. Each side of a partition has its own list.
     ///
-    /// So roles, shards and locks fail, and no [lease](Gms::lease) is valid. The member leaves its
-    /// [state directory](Self::state_dir) alone, and never joins members without this setting.
+    /// So roles, shards and locks fail, and no [lease](Gms::lease) is valid. The member keeps only drains in
+    /// its [state directory](Self::state_dir), and never joins members without this setting.
     /// Choose a cluster name that no other site with your key has.
     ///
     /// # Examples
@@ -611,8 +611,10 @@ impl Builder {
     fn load_state_dir(&self, opened: Option<StateDir>, lookup: &Lookup, setup: &mut Setup) -> LoadedState {
         let Some(path) = &self.state_dir else { return LoadedState::default() };
         let create = |dir: &Path| std::fs::create_dir_all(dir);
+        // If this fails, the answer to a drain says so.
+        let _ = create(path);
         LoadedState {
-            drain_file: DrainFile::restore(path, drain_file::read(path), create, setup),
+            drain_file: DrainFile::restore(path, &drain_file::open(path), create, setup),
             dir: opened.map(|dir| (self.opener(&dir, setup, lookup), dir)),
             default_dir: DefaultDirReport::default(),
         }
@@ -757,7 +759,7 @@ fn load_default_dir(dir: DefaultDir, setup: &mut Setup) -> LoadedState {
     setup.has_default_dir = true;
     let has_schedules = opened.snapshot.as_ref().is_some_and(|it| it.summary().has_schedules);
     LoadedState {
-        drain_file: DrainFile::restore(&dir.path, drains, default::create, setup),
+        drain_file: DrainFile::restore(&dir.path, &drains, default::create, setup),
         dir: Some((Box::new(move || dir.reopen()), opened)),
         default_dir: DefaultDirReport { fault: None, resumed_from: has_schedules.then_some(path) },
     }

@@ -1,17 +1,18 @@
-//! Keeps an operator's drains through a crash of the member.
+//! Keeps an operator's drains through a restart of the member.
 //!
-//! A member that crashes during a deploy must not come back serving. So a file in the state directory names what is
-//! drained, until the drain ends or the member is told to stop. A members-only cluster has this file too, although it
-//! stores nothing else there.
+//! A member that restarts during a deploy must not come back serving. So a file in the state directory names what is
+//! drained. It exists from the start, so that a full disk has room for a drain. A members-only cluster has it too.
 //!
 //! ```text
 //! member h1
-//! host
 //! service web
+//! host
 //! ```
+//!
+//! Two such texts in a row name the drains of both. The package relies on that to keep a host's drain.
 
-use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -20,16 +21,20 @@ use gms_text::durable;
 use tokio::sync::oneshot;
 
 use crate::engine::Setup;
-use crate::member::services::{NamedService, named_services, with_services};
+use crate::member::services::{named_services, with_services};
+use crate::runtime::drains::Drains;
 
 const FILE: &str = "drains.gms";
+const MEMBER: &str = "member ";
 const HOST: &str = "host";
 const SERVICE: &str = "service ";
-/// How often the writer looks whether the file is still there, while something drains.
+/// The text without drains. An empty file would keep no room on the disk.
+const NONE: &str = "\n";
+/// How often the writer repeats a failed write, and looks whether the file still has the drains.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
-/// The file's new text, and a sender that the writer drops when it is done. An empty text removes the file.
-type DrainWrite = (String, Option<oneshot::Sender<()>>);
+/// Gets the result of a write. It is dropped if there is nothing to write, or no state directory.
+pub(super) type Written = oneshot::Sender<Result<(), String>>;
 
 /// Where the file is.
 #[derive(Clone, Debug)]
@@ -45,122 +50,221 @@ pub(super) struct DrainFile {
     place: Option<DrainPlace>,
     /// The first line, by which a member tells its own file from one that was copied.
     head: String,
-    /// Whether an operator has drained the member. A shutdown drains it too, and must not outlast a kill.
-    pub(super) is_host_drained: bool,
-    /// The drained services of the last process that this one has not declared yet.
-    undeclared: BTreeSet<String>,
+    pub(super) orders: Drains,
+    /// Whether the member's own program has drained it, as a shutdown does. That must not outlast a kill.
+    pub(super) is_self_drained: bool,
     /// Whether the member was told to stop.
     pub(super) is_stopping: bool,
-    text: String,
+    /// The last text for the writer, if there was one.
+    text: Option<String>,
     /// Most members are never drained, so the thread starts with the first write.
-    writer: Option<mpsc::Sender<DrainWrite>>,
+    writer: Option<mpsc::Sender<(String, Option<Written>)>>,
 }
 
-/// Returns the text of the file in `dir`, or an empty one.
-pub(super) fn read(dir: &Path) -> String {
-    gms_text::read_plain(&dir.join(FILE), gms_text::limits::STATE).unwrap_or_default()
+/// Returns the text of the file in `dir`. If there is none, it reserves the room for one.
+pub(super) fn open(dir: &Path) -> String {
+    let path = dir.join(FILE);
+    let text = read(&path);
+    if text.is_empty() {
+        // Appending destroys nothing that the writer has just stored. If it fails, the answer to a drain says so.
+        let opened = File::options().append(true).create(true).open(&path);
+        let _ = opened.and_then(|mut file| file.write_all(NONE.as_bytes()));
+    }
+    text
+}
+
+/// For a file that exists and can't be read, returns a text that counts as damaged.
+fn read(path: &Path) -> String {
+    let unreadable = |_| if path.exists() { "?".into() } else { String::new() };
+    gms_text::read_plain(path, gms_text::limits::STATE).unwrap_or_else(unreadable)
+}
+
+/// A power cut can leave zeros in a file that was only reserved.
+fn is_blank(text: &str) -> bool {
+    text.trim_matches([' ', '\n', '\0']).is_empty()
+}
+
+/// Returns the drains that `text` has for the member with this `head`, or `None` if it is damaged.
+fn parse(text: &str, head: &str) -> Option<Drains> {
+    let mut drains = Drains::default();
+    if is_blank(text) {
+        return Some(drains);
+    }
+    // A write on a full disk fills its sector with blanks.
+    let whole_lines = text.trim_end_matches(' ').strip_suffix('\n')?;
+    let mut is_own = None;
+    for line in whole_lines.lines().map(str::trim_start).filter(|line| !line.is_empty()) {
+        if line.starts_with(MEMBER) {
+            is_own = Some(line == head);
+        } else if line == HOST {
+            drains.host |= is_own?;
+        } else {
+            let name = line.strip_prefix(SERVICE)?;
+            drains.services.extend(is_own?.then(|| name.to_owned()));
+        }
+    }
+    Some(drains)
 }
 
 impl DrainFile {
-    /// Gives `setup` the drains in `text`, which was [read] from `dir`.
+    /// Gives `setup` the drains in `text`, which comes from [opening](open) the file in `dir`.
     //= docs/protocol.md#fd-46
     pub(super) fn restore(
         dir: &Path,
-        text: String,
+        text: &str,
         create_dir: fn(&Path) -> io::Result<()>,
         setup: &mut Setup,
     ) -> Self {
         let Ok(dir) = std::path::absolute(dir) else { return Self::default() };
-        let head = format!("member {}", setup.name.as_deref().unwrap_or_default());
+        let head = format!("{MEMBER}{}", setup.name.as_deref().unwrap_or_default());
         let place = Some(DrainPlace { path: dir.join(FILE), create_dir });
         let mut file = Self { place, head, ..Self::default() };
         file.adopt(text);
-        setup.drains |= file.is_host_drained;
+        setup.drains |= file.drains_member(&setup.tags);
         let mut services = named_services(&setup.tags);
-        file.drain_declared(&mut services);
+        file.orders.mark(&mut services);
         if let Ok(tags) = with_services(&setup.tags, &services) {
             setup.tags = tags;
         }
+        file.store();
         file
     }
 
-    /// Adds the drains in the `text` that the file has now, if it is this member's.
-    pub(super) fn adopt(&mut self, text: String) {
-        if text.lines().next() != Some(&self.head) {
+    /// Adds the drains in the `text` that the file has now.
+    pub(super) fn adopt(&mut self, text: &str) {
+        let Some(stored) = parse(text, &self.head) else {
+            tracing::warn!(target: "gms::drain", "{FILE} in the state directory is damaged, so the whole member drains: drain the services that must stay out, and run gms undrain");
+            self.orders.host = true;
             return;
+        };
+        if stored.host {
+            tracing::info!(target: "gms::drain", "this member's drain goes on until gms undrain");
         }
-        tracing::info!(target: "gms::drain", "this member crashed during a drain, which goes on until gms undrain");
-        self.is_host_drained |= text.lines().any(|line| line == HOST);
-        self.undeclared.extend(text.lines().filter_map(|line| line.strip_prefix(SERVICE)).map(String::from));
-        self.text = text;
+        for name in &stored.services {
+            tracing::info!(target: "gms::drain", "the drain of {name} goes on until gms undrain {name}");
+        }
+        self.orders.add(stored);
     }
 
-    /// Drains those of the `services` whose drain the last process has left.
-    pub(super) fn drain_declared(&mut self, services: &mut [NamedService]) {
-        for service in services {
-            service.drains |= self.undeclared.remove(&service.name);
+    /// Whether the record of a member with these tags has to say that it drains.
+    pub(super) fn drains_member(&self, tags: &[(String, String)]) -> bool {
+        self.orders.host || self.is_self_drained || self.orders.has_short_form(tags)
+    }
+
+    /// Stores the drains if they have changed.
+    pub(super) fn store(&mut self) {
+        if self.text_now() != self.text.as_deref().unwrap_or(NONE) {
+            self.write(None);
         }
     }
 
-    /// Stores the drains of `setup` if they have changed. Drops `done` after this write and all earlier ones.
-    pub(super) fn store(&mut self, setup: &Setup, done: Option<oneshot::Sender<()>>) {
+    /// Tells `done` once the file has all changes. If there were none, it does not touch the disk.
+    pub(super) fn flush(&mut self, done: Written) {
+        if self.writer.is_some() {
+            self.write(Some(done));
+        }
+    }
+
+    /// Stores the drains, even if they are unchanged.
+    pub(super) fn write(&mut self, done: Option<Written>) {
         let Some(place) = &self.place else { return };
-        self.is_host_drained &= setup.drains;
-        let drained = named_services(&setup.tags).into_iter().filter(|it| it.drains).map(|it| it.name);
-        let names = drained.chain(self.undeclared.iter().cloned());
-        let mut lines = Vec::from_iter(names.map(|name| format!("{SERVICE}{name}")));
-        lines.extend(self.is_host_drained.then(|| HOST.to_owned()));
-        let is_empty = lines.is_empty() || self.is_stopping;
-        let text = if is_empty { String::new() } else { format!("{}\n{}\n", self.head, lines.join("\n")) };
-        let awaits_writer = done.is_some() && self.writer.is_some();
-        if text == self.text && !awaits_writer {
-            return;
+        let text = self.text_now();
+        let writer = match self.writer.take().map_or_else(|| start_writer(place.clone()), Ok) {
+            Ok(writer) => writer,
+            Err(error) => return report(&place.path, Err(error), done),
+        };
+        drop(writer.send((text.clone(), done)));
+        self.text = Some(text);
+        self.writer = Some(writer);
+    }
+
+    fn text_now(&self) -> String {
+        let mut lines =
+            String::from_iter(self.orders.services.iter().map(|name| format!("{SERVICE}{name}\n")));
+        if self.orders.host && !self.is_stopping {
+            lines.extend([HOST, "\n"]);
         }
-        self.text.clone_from(&text);
-        if self.writer.is_none() {
-            self.writer = start_writer(place.clone()).inspect_err(|error| warn(&place.path, error)).ok();
-        }
-        if let Some(writer) = &self.writer {
-            drop(writer.send((text, done)));
-        }
+        if lines.is_empty() { NONE.into() } else { format!("{}\n{lines}", self.head) }
     }
 }
 
 /// Starts the thread that writes, so that a disk that hangs delays no heartbeat.
-fn start_writer(place: DrainPlace) -> io::Result<mpsc::Sender<DrainWrite>> {
+fn start_writer(place: DrainPlace) -> io::Result<mpsc::Sender<(String, Option<Written>)>> {
     let (writer, writes) = mpsc::channel();
     std::thread::Builder::new().name("gms-drains".into()).spawn(move || run_writer(&place, &writes))?;
     Ok(writer)
 }
 
-fn run_writer(place: &DrainPlace, writes: &mpsc::Receiver<DrainWrite>) {
-    let mut wanted = String::new();
+fn run_writer(place: &DrainPlace, writes: &mpsc::Receiver<(String, Option<Written>)>) {
+    let mut wanted = NONE.to_owned();
+    let mut has_failed = false;
     loop {
-        match writes.recv_timeout(if wanted.is_empty() { Duration::MAX } else { LOOK_AGAIN }) {
-            Ok((text, _done)) => {
-                write(place, &text).unwrap_or_else(|error| warn(&place.path, &error));
+        let is_idle = wanted == NONE && !has_failed;
+        match writes.recv_timeout(if is_idle { Duration::MAX } else { LOOK_AGAIN }) {
+            Ok((text, done)) => {
+                let written = place.write(&text);
+                has_failed = written.is_err();
+                report(&place.path, written, done);
                 wanted = text;
             }
-            // The disk was full, or another directory has taken the place of ours.
-            Err(RecvTimeoutError::Timeout) if !place.path.exists() => drop(write(place, &wanted)),
+            // Another directory may have taken the place of ours. If it has drains, the member is about to adopt them.
+            Err(RecvTimeoutError::Timeout) if has_failed || is_blank(&read(&place.path)) => {
+                has_failed = place.write(&wanted).is_err();
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
 }
 
-fn write(DrainPlace { path, create_dir }: &DrainPlace, text: &str) -> io::Result<()> {
-    if !text.is_empty() {
-        path.parent().map_or(Ok(()), create_dir)?;
-        return durable::replace(path, text);
-    }
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| durable::sync_folder_of(path)),
+impl DrainPlace {
+    fn write(&self, text: &str) -> io::Result<()> {
+        self.path.parent().map_or(Ok(()), self.create_dir)?;
+        match durable::replace(&self.path, text) {
+            Err(full) if durable::is_full(&full) => durable::overwrite_sector(&self.path, text).or(Err(full)),
+            written => written,
+        }
     }
 }
 
-fn warn(path: &Path, error: &io::Error) {
-    let file = path.display();
-    tracing::warn!(target: "gms::drain", "{file} can't be written ({error}), so a restart may undo this change of the drains");
+fn report(path: &Path, written: io::Result<()>, done: Option<Written>) {
+    let written = written.map_err(|error| format!("{} can't be written ({error})", path.display()));
+    if let Err(why) = &written {
+        tracing::warn!(target: "gms::drain", "{why}, so a restart may undo this change of the drains");
+    }
+    if let Some(done) = done {
+        drop(done.send(written));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn drained(text: &str) -> Option<String> {
+        let Drains { host, mut services, .. } = parse(text, "member h1")?;
+        services.extend(host.then(|| HOST.into()));
+        Some(services.join(","))
+    }
+
+    #[test]
+    fn a_file_names_the_drains_of_its_member() {
+        for (text, expected) in [
+            ("", ""),
+            ("\n   ", ""),
+            ("\0", ""),
+            ("member h1\nservice web\nhost\n   ", "web,host"),
+            ("member h2\nservice web\nhost\n", ""),
+            ("member h1\nservice api\n   member h1\nhost\n", "api,host"),
+        ] {
+            assert_eq!(drained(text).as_deref(), Some(expected), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn damage_is_noticed() {
+        for text in ["?", "member h", "member h1\nservice we", "service web\n", "member h1\nservce web\n"] {
+            assert_eq!(drained(text), None, "{text:?}");
+        }
+    }
 }

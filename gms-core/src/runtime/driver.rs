@@ -15,6 +15,7 @@
 //! datagrams, *frames* (stream messages) and auxiliary *notes*.
 
 mod addresses;
+mod drains;
 mod ending;
 mod family;
 mod loop_timer;

@@ -24,6 +24,8 @@ use crate::membership::seed_plan::Target;
 use crate::message::NoteBody;
 use crate::model::roles::refusals::ClaimError;
 use crate::roles::{Order, Progress};
+use crate::runtime::drain_file::Written;
+use crate::runtime::drains::Drains;
 use crate::runtime::questions::QuestionInbox;
 use crate::runtime::watchdog_state::WatchdogState;
 use crate::seeds::SeedProgress;
@@ -62,6 +64,13 @@ pub(super) enum Request {
         reply: Reply<Result<Tags, CommandError>>,
     },
     Services(ServiceCall, Reply<Result<(), CommandError>>),
+    /// An operator's drain of one service, or else of the member.
+    Drain {
+        service: Option<String>,
+        drains: bool,
+        stored: Written,
+        reply: Reply<Result<Drains, CommandError>>,
+    },
     /// The stored drains in a state directory that has replaced the old one.
     AdoptDrains(String),
     ChangeSeeds {
@@ -142,12 +151,6 @@ pub(super) enum Request {
 pub(super) enum ServiceCall {
     Declare(Vec<NamedService>),
     Report(Vec<(String, crate::member::CheckResult)>),
-    /// An operator's drain of one service, or else of the member. The driver drops `stored` once it is on disk.
-    Drain {
-        service: Option<String>,
-        drains: bool,
-        stored: oneshot::Sender<()>,
-    },
 }
 
 /// Keys and values.

@@ -10,6 +10,7 @@ use crate::io::CommandError;
 use crate::member::checks::CheckResult;
 use crate::member::services::NamedService;
 use crate::runtime::alarm;
+use crate::runtime::drains::Drains;
 use crate::runtime::handle::Gms;
 use crate::runtime::request::{Request, ServiceCall};
 
@@ -51,20 +52,26 @@ impl Gms {
         self.call_services(ServiceCall::Report(results)).await
     }
 
-    /// Starts or ends an operator's drain of this member, or of one of its services. It outlasts a crash.
+    /// Starts or ends an operator's drain of this member, or of one of its services. Returns all such drains.
+    ///
+    /// With a state directory, a service's drain lasts until you end it. The member's also ends with a clean stop.
     ///
     /// # Errors
     ///
     /// The member has no such service, or can't make requests now.
-    pub async fn order_drain(&self, service: Option<String>, drains: bool) -> Result<(), CommandError> {
-        let (stored, is_stored) = oneshot::channel();
-        self.call_services(ServiceCall::Drain { service, drains, stored }).await?;
+    pub async fn order_drain(&self, service: Option<String>, drains: bool) -> Result<Drains, CommandError> {
+        let (stored, written) = oneshot::channel();
+        let ordered =
+            self.parts().1.request(|reply| Request::Drain { service, drains, stored, reply }).await??;
         // The operator's next step may be what kills this member.
-        tokio::select! {
-            _ = is_stored => {}
-            () = alarm::sleep(STORE_TAKES_MAX) => {}
-        }
-        Ok(())
+        let unstored = tokio::select! {
+            written = written => match written {
+                Ok(written) => written.err(),
+                Err(_) => drains.then(|| "the member has no state directory".into()),
+            },
+            () = alarm::sleep(STORE_TAKES_MAX) => Some("the member's disk has not answered yet".into()),
+        };
+        Ok(Drains { unstored, ..ordered })
     }
 
     async fn call_services(&self, call: ServiceCall) -> Result<(), CommandError> {

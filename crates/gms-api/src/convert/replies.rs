@@ -5,7 +5,7 @@ use gms_core::roles::ClaimState;
 
 use super::whole_millis;
 use crate::{
-    Accepted, Checked, Claim, ClientTurn, EndedClaim, Healthy, Left, LimitAccepted, MemberAccepted,
+    Accepted, Checked, Claim, ClientTurn, Drains, EndedClaim, Healthy, Left, LimitAccepted, MemberAccepted,
     MoveAccepted, Problem, Ready, Renewal, SeedsStep, State, Tags, TagsAccepted,
 };
 
@@ -21,7 +21,13 @@ pub const fn seeds_step(done: bool, detail: String) -> SeedsStep {
 
 /// A change to `member` has begun.
 pub fn member_accepted(member: String) -> MemberAccepted {
-    MemberAccepted { accepted: true, member, untold: None }
+    MemberAccepted { accepted: true, member, untold: None, drains: None }
+}
+
+/// `member` has these drains after an order.
+pub fn drain_accepted(member: String, drains: gms_core::Drains) -> MemberAccepted {
+    let gms_core::Drains { host, services, unstored, .. } = drains;
+    MemberAccepted { drains: Some(Drains { host, services, unstored }), ..member_accepted(member) }
 }
 
 /// A handover has begun.

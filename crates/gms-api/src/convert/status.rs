@@ -53,6 +53,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
         id: status.me.id.to_string(),
         state: variant_name(status.state).into(),
         stale: Some(status.is_stale()),
+        pending: status.is_pending,
         partial: None,
         view: view.map_or_default(view::View::number),
         digest: view.map(|v| v.digest().to_string()),

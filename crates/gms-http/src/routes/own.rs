@@ -39,8 +39,8 @@ pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
 }
 
 pub(super) async fn drain(Call { app, .. }: Call, drains: bool) -> Result<MemberAccepted, Problem> {
-    app.control.drain(None, drains).await?;
-    Ok(convert::member_accepted(app.status().await?.me.name))
+    let ordered = app.control.drain(None, drains).await?;
+    Ok(convert::drain_accepted(app.status().await?.me.name, ordered))
 }
 
 pub(super) async fn drain_service(
@@ -50,8 +50,7 @@ pub(super) async fn drain_service(
     let drained = app.control.drain(Some(name.clone()), drains).await;
     let me = app.status().await?.me;
     if drained != Err(CommandError::Record(ServiceFault::Unknown.into())) {
-        drained?;
-        return Ok(convert::member_accepted(me.name));
+        return Ok(convert::drain_accepted(me.name, drained?));
     }
     if me.tag(SERVICE_TAG) == Some(&name) {
         return Err(Problem::conflict(format!(

@@ -6,6 +6,7 @@
 mod access;
 mod binding;
 mod doctor;
+mod early_hangup;
 mod health;
 mod history;
 mod http;
@@ -49,6 +50,7 @@ use crate::trace::JsonTrace;
 pub(crate) use access::validate as check_access;
 pub(crate) use binding::check_addresses;
 pub(crate) use doctor::{doctor, short_join};
+pub(crate) use early_hangup::note_early_hangups;
 pub(crate) use health::check_services;
 pub(crate) use private_files::take_private_files;
 pub(crate) use settings::{check_bounds, check_hook_writers, hook_mistake, stored_seeds};
@@ -99,6 +101,7 @@ pub(crate) fn start(args: RunArgs, job: Option<Job>) -> Result<Code, Failure> {
     // Before anything else: the parent process may send a signal at once.
     let entered = runtime.handle.enter();
     let hangup = catch(SignalKind::hangup())?;
+    early_hangup::repeat();
     let signals = Signals::catch()?;
     drop(entered);
     if args.outside.exit_with_stdin {

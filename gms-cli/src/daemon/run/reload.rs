@@ -34,9 +34,8 @@ impl Files {
         // A pipe can't be read again.
         let http_secret = args.outside.http_secret.clone().filter(|file| file.is_file()).zip(http_secret);
         let file = args.config.clone().or_else(settings::usual_file).filter(|file| file.is_file());
-        let settings = file.and_then(|file| Settings::read(&file).ok().map(|read| (file, read)));
-        let follows_services = settings.as_ref().is_some_and(|(_, read)| read.services() == args.services());
-        Self { secrets, http_secret, settings, follows_services }
+        let settings = file.map(|file| (file, Settings::of_start(args)));
+        Self { secrets, http_secret, settings, follows_services: !args.overrides_services }
     }
 
     /// Reads them at each SIGHUP. The remarks on that replace those on the last time.
@@ -46,14 +45,17 @@ impl Files {
             while hangup.recv().await.is_some() {
                 let files = Arc::clone(&files);
                 let services = services.clone();
+                remarks.send_modify(|it| it.is_reloading = true);
                 match off_the_runtime(move || files.reload(&services)).await {
-                    Some(new) => remarks.send_modify(|Remarks { warnings, notes }| {
+                    Some(new) => remarks.send_modify(|Remarks { warnings, notes, is_reloading }| {
+                        *is_reloading = false;
                         warnings.retain(|it| it.kind != "reload_refused");
                         warnings.extend(new.warnings);
                         notes.retain(|it| it.kind != "restart_needed");
                         notes.extend(new.notes);
                     }),
                     None => {
+                        remarks.send_modify(|it| it.is_reloading = false);
                         tracing::error!("no thread could be started to read the files; those in use stay")
                     }
                 }
@@ -82,6 +84,10 @@ impl Files {
         }
         if let Some((file, started)) = &self.settings {
             match Settings::read(file) {
+                Ok(now) if has_lost_everything(started, &now) => refusals.push(format!(
+                    "{} has lost all its settings; those in use stay, until a restart loses them",
+                    file.display()
+                )),
                 Ok(now) => {
                     let mut changed = started.differences(&now);
                     if self.follows_services {
@@ -101,6 +107,11 @@ impl Files {
         }
         remarks
     }
+}
+
+/// Whether the file is empty by accident, as after a failed template. One that had only services may lose the last.
+fn has_lost_everything(started: &Settings, now: &Settings) -> bool {
+    now.flags().next().is_none() && started.flags().any(|flag| flag != SERVICE)
 }
 
 fn reload_services(file: &Path, settings: &Settings, reloader: &Reloader) -> Result<(), String> {

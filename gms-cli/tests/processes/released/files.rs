@@ -73,7 +73,8 @@ fn stored_drains_go_on() {
                 let service = me["services"].as_array()?.iter().find(|it| it["name"] == name)?;
                 service["state"].as_str()
             };
-            state("api") == Some("serving") && state("web") == Some("draining")
+            // Nothing listens on the recorded ports, so the service without a drain fails.
+            state("api") == Some("failing") && state("web") == Some("draining")
         });
     }
 }

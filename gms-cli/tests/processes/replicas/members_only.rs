@@ -57,7 +57,7 @@ fn a_member_is_ready_but_refuses_all_work() {
     let mut files =
         Vec::from_iter(cluster.path("state").read_dir().unwrap().map(|it| it.unwrap().file_name()));
     files.sort();
-    assert_eq!(files, ["history", "history.absences.gms", "seeds"]);
+    assert_eq!(files, ["drains.gms", "history", "history.absences.gms", "seeds"]);
 }
 
 #[test]

@@ -77,7 +77,7 @@ impl Driver {
     //= docs/protocol.md#sc-17
     async fn flush_state(&mut self) {
         let (done, has_drains) = tokio::sync::oneshot::channel();
-        self.store_drains(Some(done));
+        self.drain_file.flush(done);
         let (done, flushed) = tokio::sync::oneshot::channel();
         drop(self.state_writer.take().map(|writer| writer.send(Write::Flush(done))));
         if timeout(LAST_WRITES, async { (has_drains.await, flushed.await) }).await.is_err() {

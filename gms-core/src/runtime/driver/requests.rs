@@ -59,10 +59,11 @@ impl Driver {
         match request {
             Request::Status { service, reply } => reply.send(self.status(now, service.as_deref())),
             Request::Warnings(reply) => reply.send(self.all_warnings(now)),
+            Request::Command { member, command: Command::Drain(drains), reply } => {
+                reply.send(self.drain_self(now, member, drains));
+            }
             Request::Command { member, command, reply } => {
-                reply.send(self.engine.command(now, &member, command));
-                // The application may have ended an operator's drain.
-                self.store_drains(None);
+                reply.send(self.engine.command(now, &member, command))
             }
             Request::Check { member, reply } => {
                 self.commands += 1;
@@ -73,7 +74,10 @@ impl Driver {
             Request::ReplaceTags(tags, reply) => reply.send(self.replace_tags(now, tags)),
             Request::ChangeTags { set, remove, reply } => reply.send(self.change_tags(now, set, &remove)),
             Request::Services(call, reply) => reply.send(self.handle_service_call(now, call)),
-            Request::AdoptDrains(text) => self.adopt_drains(now, text),
+            Request::Drain { service, drains, stored, reply } => {
+                reply.send(self.order_drain(now, service.as_deref(), drains, stored));
+            }
+            Request::AdoptDrains(text) => self.adopt_drains(now, &text),
             Request::ChangeSeeds { change, confirmed, reply } => {
                 reply.send(self.engine.change_seeds(now, change, confirmed));
             }
@@ -174,7 +178,11 @@ impl Driver {
         if let Some(fault) = record.fault() {
             return Err(CommandError::Record(fault));
         }
+        // These tags may name a drained service, or no longer do. No view may show it without its drain.
+        let drains = self.drain_file.drains_member(&record.tags);
+        self.show_drain(now, drains || self.engine.setup().drains);
         self.engine.command(now, &record.id, Command::SetTags(record.tags.clone()))?;
+        self.show_drain(now, drains);
         Ok(record.tags)
     }
 

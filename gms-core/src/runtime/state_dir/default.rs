@@ -54,7 +54,7 @@ impl DefaultDir {
         let dir = self.clone();
         gms_text::unless_it_hangs(OPEN_TIMEOUT, HANGS, move || {
             dir.take_over_unlabelled()?;
-            Ok((dir.reopen()?, drain_file::read(&dir.path)))
+            Ok((dir.reopen()?, drain_file::open(&dir.path)))
         })
     }
 
@@ -151,6 +151,6 @@ mod tests {
         let drains = |label| dir(home.path(), 1, Some(label)).open().unwrap().1;
         assert_eq!(drains("early"), "");
         drop(running);
-        assert_eq!(["early", "first", "second", "first"].map(drains), ["", "host\n", "", "host\n"]);
+        assert_eq!(["early", "first", "second", "first"].map(drains), ["\n", "host\n", "", "host\n"]);
     }
 }

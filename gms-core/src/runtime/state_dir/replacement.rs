@@ -121,6 +121,7 @@ impl DirWatch {
         };
         self.fault = None;
         let old = std::mem::replace(dir, new);
+        let drains = drain_file::open(dir.path());
         if is_known {
             tracing::warn!(target: "gms::stored_seeds", "{path} was removed or replaced: this member writes its state there again");
             self.stage = ReplacementStage::InPlace;
@@ -136,7 +137,7 @@ impl DirWatch {
             Stored { seeds: dir.stored.clone(), snapshot: dir.snapshot.clone(), seat: dir.seat.clone() };
         let voters = dir.last_addresses.other_voters();
         driver.send(Request::StartAgain(Box::new((stored, voters))));
-        driver.send(Request::AdoptDrains(drain_file::read(dir.path())));
+        driver.send(Request::AdoptDrains(drains));
         Place::Unusable
     }
 

@@ -248,7 +248,7 @@ async fn members_only_starts_and_heals_by_itself() {
 }
 
 #[gms_lab::test]
-async fn members_only_promises_and_stores_nothing() {
+async fn members_only_promises_nothing_and_stores_only_drains() {
     let (network, dir) = (MemoryNetwork::new(), Folder::new("members-only"));
     let gms = start(&network, 0, replica(0, &[0]).members_only(true).state_dir(&dir.0)).await;
     soon(until_listed(&gms, 1)).await;
@@ -268,5 +268,6 @@ async fn members_only_promises_and_stores_nothing() {
         assert!(error.contains("--members-only"), "{error}");
     }
     assert_eq!(soon(gms.shut_down(LONG)).await, StopReason::Left);
-    assert!(!dir.0.exists());
+    assert!(dir.0.join("drains.gms").exists());
+    assert_eq!(std::fs::read_dir(&dir.0).unwrap().count(), 1);
 }
