@@ -127,6 +127,21 @@ class Defaults(OneHost):
         host.sh("cp /run/good.toml /etc/gms/gms.toml; dpkg-reconfigure gms")
         self.until(lambda: host.show("gms", "MainPID") not in (before, "0"))
 
+    def test_only_an_upgrade_keeps_the_hosts_drain(self) -> None:
+        host = self.install()
+
+        def drains() -> bool:
+            return bool(host.sh("gms wait --ready; gms members --status draining --json | grep -o name || :"))
+
+        host.sh("systemctl start gms; gms wait --ready; gms drain")
+        before = host.show("gms", "MainPID")
+        host.sh(UPGRADE)
+        self.until(lambda: host.show("gms", "MainPID") not in (before, "0"))
+        self.assertTrue(drains())
+        self.until(host.can, "test ! -e /run/gms.upgrade")
+        host.sh("systemctl restart gms")
+        self.assertFalse(drains())
+
     def test_an_upgrade_adds_no_operators_and_keeps_units(self) -> None:
         self.offer_release()
         # A host that was first installed with 0.1.3 has no such line.
