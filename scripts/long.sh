@@ -398,7 +398,7 @@ balancer() {
 }
 
 # Several services on each host: planned work behind HAProxy and nginx, the times of failures, and the cost among 100.
-# Then the watched ports of real servers.
+# Then the watched ports of real servers, and storms of random faults.
 services() {
     is_root || { not_here "services: all" "needs root" && return; }
     install_promtool
@@ -409,6 +409,7 @@ services() {
         dnsmasq:dnsmasq-base systemd-socket-activate:systemd
     python_step 10m "services: ports" testing/labs/ports.py "$shipped"
     sed 's/^/     /' "$log"
+    python_step 20m "services: storms" testing/labs/drains.py "$shipped"
 }
 
 # Clusters above 32 members, and overload.

@@ -19,7 +19,7 @@ from typing import TypeVar
 DEADLINE = 60
 HUB = "10.0.0.254"
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
-OPTIONS = ("JOINS", "REPLACEMENTS", "BESIDE", "KILLS", "COUNTS", "ONLY_PRINT")
+OPTIONS = ("JOINS", "REPLACEMENTS", "BESIDE", "KILLS", "COUNTS", "ONLY_PRINT", "SEED", "STORMS")
 # The only variables that reach a scenario. Others could change the members' settings.
 PASSED_ON = ("GMS_PLANTED", "GMS_EMBEDDED", "GMS_RELEASED", "SUDO_UID", *OPTIONS)
 Scenario = TypeVar("Scenario")
