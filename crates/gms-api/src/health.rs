@@ -3,7 +3,6 @@
 //! It reads the API's own types, so it agrees with the member's other answers.
 
 pub(crate) mod cluster;
-pub(crate) mod codes;
 pub(crate) mod diagnosis;
 pub(crate) mod flapping;
 pub(crate) mod replicas;
@@ -17,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::{Millis, Unknown, words};
+use crate::warning::{Code, Subject};
 use crate::{CRONTAB_PREFIX, History, Quorum, Roles, Seeds, State, View, Voters, Warning, groups};
 use diagnosis::Diagnosis;
 use services::ServiceCount;
@@ -24,8 +24,6 @@ use timeout::TimeoutAdvice;
 
 /// Jobs that one problem names.
 pub(crate) const NAMED_MAX: usize = 5;
-/// The note on a service whose check fails. It is `about` that service.
-pub(crate) const SERVICE_FAILING: &str = "service_failing";
 /// The step for a job that has no host because its line is wrong.
 pub(crate) const CORRECT_CRONTAB: &str = "correct the crontab";
 
@@ -160,8 +158,10 @@ impl Health {
             problems.extend(job_problems(roles));
             problems.extend(services::problems(&view.members, &services));
             // The problem says it all.
-            let is_down = |name: &String| services.get(name).is_some_and(ServiceCount::is_down);
-            notes.retain(|it| it.kind != SERVICE_FAILING || !it.about.iter().any(is_down));
+            notes.retain(|it| match &it.subject {
+                Subject::Service(name) => !services.get(name).is_some_and(ServiceCount::is_down),
+                _ => true,
+            });
         }
         cluster::missing_members(view, history, now_ms, &mut problems);
         problems.extend(flapping::problems(view, history, now_ms));
@@ -170,9 +170,9 @@ impl Health {
         if let Some(voters) = &view.voters {
             // The replacement of a lone replica is its standby for a moment.
             let is_alone = voters.wanted == 1 && view.members.len() == 1;
-            problems.retain(|it| !(is_alone && it.kind == "standby_lost"));
+            problems.retain(|it| !(is_alone && it.code == Code::StandbyLost));
             // Without a majority no check ends, and the suspects would bury the advice.
-            problems.retain(|it| !(is_stuck && it.kind == "member_suspected"));
+            problems.retain(|it| !(is_stuck && it.code == Code::MemberSuspected));
             notes.extend(replicas::failed_members(view, history, now_ms));
         }
         let (health, exit_code) = if is_stuck { (Grade::NoMajority, 2) } else { grade(&problems, is_new) };
@@ -223,10 +223,10 @@ fn one_host(roles: &Roles) -> BTreeMap<String, String> {
 
 /// Returns the grade and the exit code of a cluster that has a majority.
 fn grade(problems: &[Warning], is_new: bool) -> (Grade, u8) {
-    let is_transient = |problem: &Warning| match problem.kind.as_str() {
-        "cluster_starting" | "job_starting" => true,
+    let is_transient = |problem: &Warning| match problem.code {
+        Code::ClusterStarting | Code::JobStarting => true,
         // A majority founds the cluster, so its other seeds may still be on their way.
-        "seed_missing" | "too_few_voters" | "member_held" => is_new,
+        Code::SeedMissing | Code::TooFewVoters | Code::MemberHeld => is_new,
         _ => false,
     };
     match problems {
@@ -242,7 +242,7 @@ fn job_problems(roles: &Roles) -> Vec<Warning> {
     for role in roles.roles.iter().filter(|role| role.lock != Some(true)) {
         // The shards of a group repeat each other.
         for found in role.job.iter().flat_map(|job| &job.problems).filter(|it| said.insert(&it.what)) {
-            if found.kind == "standby_lost" {
+            if found.code == Code::StandbyLost {
                 unprotected.push(label(&role.role));
             }
             problems.push(found.clone());
@@ -250,15 +250,15 @@ fn job_problems(roles: &Roles) -> Vec<Warning> {
     }
     // One dead `gms cron` can leave a thousand jobs without a standby.
     if unprotected.len() > 1 {
-        problems.retain(|it| it.kind != "standby_lost");
+        problems.retain(|it| it.code != Code::StandbyLost);
         let more = if unprotected.len() > NAMED_MAX { " and others" } else { "" };
         let named = unprotected[..unprotected.len().min(NAMED_MAX)].join(", ");
         let what = format!("{} jobs have lost their last standby: {named}{more}.", unprotected.len());
         let next = "start them on another host, or accept that with gms jobs forget-standbys --all";
-        problems.push(Warning::new("standby_lost", what, next));
+        problems.push(Warning::new(Code::StandbyLost, what, next));
     }
     // Jobs without an owner come first, and those that are only starting last.
-    problems.sort_by_key(|it| (it.kind != "job_ownerless", it.kind == "job_starting"));
+    problems.sort_by_key(|it| (it.code != Code::JobOwnerless, it.code == Code::JobStarting));
     problems
 }
 

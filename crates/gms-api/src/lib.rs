@@ -56,6 +56,7 @@ mod services;
 pub mod testing;
 mod values;
 mod view;
+mod warning;
 mod writes;
 
 pub use candidates::{Entry, Gap, Notice, Progress, Report, Retry, Run};
@@ -73,8 +74,6 @@ pub use event::parts::{
     SeedReply, ServiceChange, ServiceChangeKind, Turn, ViewSummary, Vitals,
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
-#[doc(hidden)]
-pub use health::codes::PROBLEM_CODES;
 pub use health::diagnosis::{Cause, Diagnosis};
 pub use health::services::ServiceCount;
 pub use health::timeout::TimeoutAdvice;
@@ -97,9 +96,11 @@ pub use seeds::{
 };
 pub use values::{Millis, Tags};
 pub use view::{
-    Member, MemberService, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, Warning,
-    WireVersions,
+    Member, MemberService, MemberStatus, Office, Quorum, Seat, Service, State, View, Voters, WireVersions,
 };
+pub use warning::Warning;
+#[doc(hidden)]
+pub use warning::codes::{NOTE_CODES, PROBLEM_CODES};
 pub use writes::{
     Accepted, Checked, Drains, Left, LimitAccepted, LimitRequest, MemberAccepted, ReasonRequest,
     TagsAccepted, TagsRequest,

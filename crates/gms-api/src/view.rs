@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Warning;
 use crate::config::Timing;
 use crate::values::{Tags, Unknown, words};
 
@@ -155,34 +156,6 @@ pub struct Voters {
     pub vacant: usize,
     /// Replicas that could get a vote.
     pub spares: usize,
-}
-
-/// Something that needs an operator.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct Warning {
-    /// A code that never changes, such as `seed_missing` or `job_failing`.
-    pub kind: String,
-    /// What is wrong.
-    pub what: String,
-    /// What to do.
-    pub next: String,
-    /// The members, addresses, protocol or service that it concerns, where status needs them to find a common cause.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub about: Vec<String>,
-    /// The step after `gms why`, if a job's advice begins with that command. It never leaves the member.
-    #[serde(skip)]
-    pub(crate) after_why: Option<String>,
-}
-
-impl Warning {
-    pub(crate) fn new(kind: &str, what: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind: kind.into(), what: what.into(), next: next.into(), about: Vec::new(), after_why: None }
-    }
-
-    pub(crate) fn about(self, names: impl IntoIterator<Item: ToString>) -> Self {
-        Self { about: names.into_iter().map(|name| name.to_string()).collect(), ..self }
-    }
 }
 
 /// One member, as the member that answers sees it.

@@ -11,7 +11,7 @@ mod surveys;
 use std::collections::BTreeSet;
 
 use gms_api::client::{Blocking, Client};
-use gms_api::{Grade, Health, PROBLEM_CODES};
+use gms_api::{Grade, Health, NOTE_CODES, PROBLEM_CODES};
 use regex::Regex;
 
 use crate::support::*;
@@ -19,36 +19,22 @@ use crate::support::*;
 #[test]
 fn every_problem_is_listed_documented_and_mended() {
     let listed: BTreeSet<String> = PROBLEM_CODES.iter().map(|code| (*code).into()).collect();
-    let sources = [
-        "health/cluster.rs",
-        "health/flapping.rs",
-        "convert/jobs",
-        "convert/survey.rs",
-        "health/replicas.rs",
-        "health/services.rs",
-        "convert/replicas.rs",
-    ]
-    .map(|it| read(format!("crates/gms-api/src/{it}")))
-    .concat();
-    let mut made = found(r#"(?:(?:warning|problem|add|Warning::new)\(\s*|kind: )"([a-z_]+)""#, &sources);
-    // A note is no problem.
-    made.remove("not_checked");
-    made.remove("join_leads_nowhere");
-    made.remove("reunited");
+    let notes: BTreeSet<String> = NOTE_CODES.iter().map(|code| (*code).into()).collect();
+    // The compiler knows the codes of gms-api's own problems, but not those of the core's.
     let warnings = read("gms-core/src/event/warning.rs");
     // A variant may have a code of its own in place of its name.
     let own_code = Regex::new(r#"#\[strum\(serialize = "(\w+)"\)\]\n +\w+"#).unwrap();
-    made.extend(own_code.captures_iter(&warnings).map(|it| it[1].to_owned()));
+    let mut made: BTreeSet<_> = own_code.captures_iter(&warnings).map(|it| it[1].to_owned()).collect();
     let warnings = own_code.replace_all(&warnings, "");
     let word = Regex::new(r"\B[A-Z]").unwrap();
     let variants = found(r"(?m)^    ([A-Z]\w+)[ (,]", &warnings);
     made.extend(variants.iter().map(|name| word.replace_all(name, "_$0").to_lowercase()));
     let documented = found(r"(?m)(?:^\||,) `([a-z_]+)`", &read("docs/reference/problems.md"));
     let mended = found(r#"\bfollow\([^";]*"([a-z_]+)""#, &read("gms-cli/tests/processes"));
-    assert!(made.len() > 40, "the sources have moved: {made:?}");
+    assert!(made.len() > 20, "the sources have moved: {made:?}");
     for (lack, codes) in [
         ("are not listed", &made - &listed),
-        ("are not documented", &listed - &documented),
+        ("are not documented", &(&listed | &notes) - &documented),
         ("have no test", &listed - &mended),
     ] {
         assert!(codes.is_empty(), "these codes {lack}: {codes:?}");

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::certificates::certificates;
 use crate::Warning;
 use crate::values::some;
+use crate::warning::Code;
 
 /// What one member knows of the CAs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -53,14 +54,14 @@ pub(super) fn notes<'a>(known: impl Iterator<Item = (&'a Member, &'a Authorities
     if let Some(groups) = differences(trusted) {
         let what = format!("The members trust different CAs: {groups}.");
         let next = "before the next step of a CA change, give all hosts the same --tls-ca file";
-        notes.push(Warning::new("authorities_differ", what, next));
+        notes.push(Warning::new(Code::AuthoritiesDiffer, what, next));
     }
     // In a large cluster, only the voters have a connection to every member.
     let mixed = known.filter_map(|(member, it)| Some((member, it.issuers.as_ref()?)));
     if let Some((_, groups)) = mixed.min_by_key(|(member, _)| member.seat.is_none()) {
         let what = format!("The members' certificates come from different CAs: {groups}.");
         let next = "before you remove a CA from --tls-ca, give its members certificates from another";
-        notes.push(Warning::new("issuers_differ", what, next));
+        notes.push(Warning::new(Code::IssuersDiffer, what, next));
     }
     notes
 }

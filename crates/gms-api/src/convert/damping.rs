@@ -8,6 +8,7 @@ use gms_core::event::Status;
 
 use crate::Warning;
 use crate::values::some;
+use crate::warning::{Code, Subject};
 
 /// Returns the damped members. Without a majority the view may be outdated, so there are none.
 pub fn damped(status: &Status) -> impl Iterator<Item = &Member> {
@@ -31,7 +32,7 @@ pub fn explain_damping<'a>(members: impl Iterator<Item = &'a Member>) -> Option<
             "{named} are damped after repeated removals, so they take no work from a steady owner for now."
         )
     };
-    Some(Warning::new("member_damped", what, next).about(names))
+    Some(Warning::new(Code::MemberDamped, what, next).about(Subject::members(&names)))
 }
 
 /// The note in status. Damping is no problem: the member serves, and takes over from an owner that fails.

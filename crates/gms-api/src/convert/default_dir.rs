@@ -8,9 +8,10 @@ use gms_core::event::Status;
 
 use crate::Warning;
 use crate::values::some;
+use crate::warning::Code;
 
 /// The problems that a job from an old trial causes.
-const LEFTOVERS: [&str; 4] = ["job_ownerless", "run_overdue", "runs_missed", "schedule_gap"];
+const LEFTOVERS: [Code; 4] = [Code::JobOwnerless, Code::RunOverdue, Code::RunsMissed, Code::ScheduleGap];
 
 /// Returns why this member keeps no state, if it is a voter.
 pub(super) fn fault_of_voter(status: &Status, dir: &DefaultDirReport) -> Option<String> {
@@ -31,15 +32,15 @@ pub(super) fn stateless_voters(faults: &[(&str, &str)]) -> Option<Warning> {
         "{voters} {names} {keep} no state, so a restart of all may have to wait for every voter, and forget pauses. \
          {first} can't use {why}."
     );
-    Some(Warning::new("state_not_kept", what, "restart with --state-dir, on a disk that outlasts a reboot"))
+    Some(Warning::new(Code::StateNotKept, what, "restart with --state-dir, on a disk that outlasts a reboot"))
 }
 
 /// Returns a note on where the schedules have come from, if they may explain one of the `problems`.
 pub(super) fn resumed_schedules(dir: &DefaultDirReport, problems: &[Warning]) -> Option<Warning> {
     let path = dir.resumed_from.as_ref()?;
-    let may_explain = problems.iter().any(|it| LEFTOVERS.contains(&it.kind.as_str()));
+    let may_explain = problems.iter().any(|it| it.is(&LEFTOVERS));
     let what = format!("This member has resumed schedules from its default directory, {path}.");
     let next =
         "only if they are left over from a trial, stop all members, and delete that directory of each voter";
-    may_explain.then(|| Warning::new("schedules_resumed", what, next))
+    may_explain.then(|| Warning::new(Code::SchedulesResumed, what, next))
 }

@@ -18,27 +18,16 @@ use super::jobs::{add_lone_candidates, owners_by};
 use super::status::{is_members_only, member, seeds, view};
 use super::survey::{Findings, REPORTED_MAX, Report, SMALL_CLUSTER, Survey};
 use super::{damping, default_dir, outsiders, replicas, variant_name};
-use crate::health::cluster::{self, BROKEN_LINK_LOSS, JOIN_SILENT, KEPT_OUT};
+use crate::health::cluster::{self, BROKEN_LINK_LOSS};
 use crate::health::diagnosis::Facts;
 use crate::health::flapping;
 use crate::health::replicas::explain_wait;
 use crate::health::services::stopped_without;
+use crate::warning::Code;
 use crate::{
     CRONTAB_PREFIX, Grade, Health, History, Member, MemberStatus, Outage, State, TimeoutAdvice, View, Warning,
 };
 
-/// The warnings that each member derives from the view, so that no report needs them.
-const KNOWN_TO_ALL: [&str; 9] = [
-    "cluster_full",
-    "schedule_in_future",
-    "schedules_not_stored",
-    "schedules_wait",
-    "seeds_lag",
-    "similar_roles",
-    "stuck_handover",
-    "trust_differs",
-    "wrong_clock",
-];
 /// The note of a member that has given up real-time priority. Every member's status shows it.
 pub const PRIORITY_LOWERED: &str = "priority_lowered";
 
@@ -107,8 +96,8 @@ impl LocalState {
         let mut problems = replicas::local_problems(&self.status, &report, view.members_only);
         match replicas::misfit(view, &report) {
             // A replica that waits has a problem for that.
-            Some(note) if note.kind == KEPT_OUT && self.status.is_stale() => {}
-            Some(note) if note.kind == KEPT_OUT => view.notes.push(note),
+            Some(note) if note.code == Code::JoinerKeptOut && self.status.is_stale() => {}
+            Some(note) if note.code == Code::JoinerKeptOut => view.notes.push(note),
             problem => problems.extend(problem),
         }
         outsiders::add(view, &self.status, &report);
@@ -116,7 +105,7 @@ impl LocalState {
         view.warnings.get_or_insert_default().splice(..0, problems);
         view.notes.extend(replicas::dead_end(&report));
         view.notes
-            .extend(report.explain_timing().map(|(what, next)| Warning::new("other_timing", what, next)));
+            .extend(report.explain_timing().map(|(what, next)| Warning::new(Code::OtherTiming, what, next)));
         view.notes.extend(report.reunion.as_ref().map(|it| replicas::reunited(it, view.members_only)));
         // A members-only replica starts a cluster by itself, so a misspelt name would go unnoticed.
         if view.members_only
@@ -124,7 +113,7 @@ impl LocalState {
             && let Some(name) = report.unresolved.first()
         {
             let what = format!("{name} in --join does not resolve.");
-            view.notes.push(Warning::new("join_unresolved", what, UNRESOLVED_ADVICE));
+            view.notes.push(Warning::new(Code::JoinUnresolved, what, UNRESOLVED_ADVICE));
         }
         // Followers of every release keep their last list while the view is stale.
         if report.awaits_former_members && view.state == State::Resting {
@@ -179,7 +168,7 @@ impl LocalState {
         }
         if replica.has_clashed
             && let Some(problem) =
-                health.problems.iter_mut().find(|it| matches!(&*it.kind, "not_joined" | "excluded"))
+                health.problems.iter_mut().find(|it| it.is(&[Code::NotJoined, Code::Excluded]))
         {
             problem.what =
                 format!("{} can't rejoin, because a running member has its name or address.", view.me);
@@ -187,7 +176,7 @@ impl LocalState {
         }
         health.notes.extend(default_dir::resumed_schedules(&self.peers.default_dir, &health.problems));
         // A second cluster goes first: a job that runs twice is worse than one that stops.
-        health.problems.sort_by_key(|it| it.kind != "second_cluster");
+        health.problems.sort_by_key(|it| it.code != Code::SecondCluster);
         Health { timeout_advice, ..health }.diagnosed(&Facts {
             view,
             seeds,
@@ -268,8 +257,8 @@ impl LocalState {
     /// What only this member knows, for the verdicts of the others.
     fn report(&self) -> Report {
         let view = &self.view;
-        let is_local = |it: &&Warning| !KNOWN_TO_ALL.contains(&it.kind.as_str());
-        let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_local).cloned().collect();
+        let is_reported = |it: &&Warning| it.code.is_reported();
+        let mut problems: Vec<_> = view.warnings.iter().flatten().filter(is_reported).cloned().collect();
         cluster::missing_members(view, &self.history, self.now_ms, &mut problems);
         problems.extend(flapping::problems(view, &self.history, self.now_ms));
         problems.extend(self.peer_problems().chain(self.lost_members()));
@@ -287,8 +276,7 @@ impl LocalState {
         let mut unheard: Vec<_> = view.members.iter().filter(is_unheard).collect();
         unheard.sort_by_key(|it| it.seed.is_none());
         let unheard = unheard.iter().take(REPORTED_MAX).map(|it| it.name.clone()).collect();
-        let is_shared = |it: &&Warning| [PRIORITY_LOWERED, JOIN_SILENT, KEPT_OUT].contains(&it.kind.as_str());
-        let notes = view.notes.iter().filter(is_shared).cloned().collect();
+        let notes = view.notes.iter().filter(is_reported).cloned().collect();
         let mut last_voters = self.last_voters.clone();
         last_voters.retain(|seed, _| view.seeds.iter().any(|it| it.name == *seed && it.member.is_none()));
         Report {
@@ -326,7 +314,7 @@ fn outage_by(status: &Status, members: &[Member], failover: &Failover<'_>, host:
         found.lost.take_if(|lost| *lost == Majority::Contact && heals_without(status, host)).map(|_| {
             let what = "The member list would be stale until the other replicas have started a new cluster.";
             Warning::new(
-                "list_would_pause",
+                Code::ListWouldPause,
                 what,
                 "stop that replica with SIGTERM, so that it hands over its vote",
             )

@@ -9,8 +9,9 @@ use gms_core::diagnosis::silence;
 use gms_core::event::{JoinRefusal, Status};
 use gms_core::replicas::ReplicaReport;
 
-use crate::health::cluster::{self, JOIN_SILENT, KEPT_OUT};
+use crate::health::cluster;
 use crate::values::some;
+use crate::warning::Code;
 use crate::{View, Warning};
 
 /// Adds what a replica has found at the listed addresses.
@@ -34,25 +35,25 @@ pub(super) fn add(view: &mut View, status: &Status, report: &ReplicaReport) {
     if let Some((named, port)) = outside(&silent) {
         let (what, next) = silence(&view.me, own, &found.silent, &named, port);
         if is_problem {
-            view.warnings.get_or_insert_default().push(Warning::new("seed_missing", what, next));
+            view.warnings.get_or_insert_default().push(Warning::new(Code::SeedMissing, what, next));
         } else {
-            view.notes.push(Warning::new(JOIN_SILENT, what, next));
+            view.notes.push(Warning::new(Code::JoinSilent, what, next));
         }
     }
     if let Some((named, port)) = outside(&found.waiting) {
         let what = format!("--join leads to {named}, where a replica answers but does not join.");
         let next = cluster::let_join(port);
-        view.notes.push(Warning::new(KEPT_OUT, what, next));
+        view.notes.push(Warning::new(Code::JoinerKeptOut, what, next));
     }
     if let Some(name) = &report.loopback
         && (view.members_only || view.voters.as_ref().is_some_and(|it| it.wanted > 1))
     {
-        view.notes.push(Warning::new("join_on_loopback", format!("{name}."), name.advice()));
+        view.notes.push(Warning::new(Code::JoinOnLoopback, format!("{name}."), name.advice()));
     }
 }
 
 /// Returns the note on a joiner that has given up, because this member refused it.
 pub(super) fn refused(at: SocketAddr, why: &JoinRefusal) -> Warning {
     let what = format!("The process at {at} was refused, because {why}.");
-    Warning::new(KEPT_OUT, what, "correct its settings, and start it again")
+    Warning::new(Code::JoinerKeptOut, what, "correct its settings, and start it again")
 }

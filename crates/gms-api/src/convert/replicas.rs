@@ -14,9 +14,9 @@ use gms_core::replicas::{ReplicaReport, ReplicaSetup};
 use gms_core::seeds::SeedName;
 use gms_core::view::View;
 
-use crate::health::cluster::KEPT_OUT;
 use crate::values::some;
 use crate::values::whole_millis;
+use crate::warning::Code;
 use crate::{Voters, Warning};
 
 /// Returns who votes, unless all seeds are fixed.
@@ -48,14 +48,14 @@ pub(super) fn trust_differs(view: &View) -> Option<Warning> {
     let (with, without) = (having(true)?, having(false)?);
     let what =
         format!("--trust-dns is set on {with}, but not on {without}, so an outage can lead to two clusters.");
-    Some(Warning::new("trust_differs", what, "give --trust-dns to all replicas, or to none"))
+    Some(Warning::new(Code::TrustDiffers, what, "give --trust-dns to all replicas, or to none"))
 }
 
 /// Returns the problems that only this replica can see.
 pub(super) fn local_problems(status: &Status, report: &ReplicaReport, members_only: bool) -> Vec<Warning> {
     let (me, mut problems) = (&status.me, Vec::new());
     if let Some((what, next)) = report.explain_second_cluster(members_only) {
-        problems.push(Warning::new("second_cluster", what, next));
+        problems.push(Warning::new(Code::SecondCluster, what, next));
     }
     if report.is_unlisted && status.view.as_deref().is_some_and(|view| may_vote(view, me)) {
         let at = me.endpoint.addr;
@@ -63,25 +63,25 @@ pub(super) fn local_problems(status: &Status, report: &ReplicaReport, members_on
             "--join does not lead to this replica ({at}), so --trust-dns can start a second cluster."
         );
         let next = "make DNS list every running replica, ready or not; or remove --trust-dns from all";
-        problems.push(Warning::new("not_in_dns", what, next));
+        problems.push(Warning::new(Code::NotInDns, what, next));
     }
     problems
 }
 
-/// Names a listed process whose settings keep it out of this replica's cluster. `KEPT_OUT` is only a note.
+/// Names a listed process whose settings keep it out of this replica's cluster. `joiner_kept_out` is only a note.
 pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warning> {
     let own = view.own_settings();
     let all = report.misfits.iter().filter_map(|(at, answer)| Some((at, Mismatch::of(&own, answer)?)));
     // Of several differences, the mode has a code of its own.
     let (at, mismatch) = all.min_by_key(|(_, it)| !matches!(it, Mismatch::Mode { .. }))?;
-    let kind = match mismatch {
-        Mismatch::Mode { .. } => "modes_differ",
+    let code = match mismatch {
+        Mismatch::Mode { .. } => Code::ModesDiffer,
         // Any other replica with a wrong key waits, and says so. This one would seem healthy all alone.
-        _ if view.members_only => "seed_misfit",
-        _ => KEPT_OUT,
+        _ if view.members_only => Code::SeedMisfit,
+        _ => Code::JoinerKeptOut,
     };
     Some(Warning::new(
-        kind,
+        code,
         format!("The list lacks {at}, which is in --join, but {mismatch}."),
         mismatch.step(&own),
     ))
@@ -90,7 +90,7 @@ pub(super) fn misfit(view: &crate::View, report: &ReplicaReport) -> Option<Warni
 /// Returns a note if nobody could join. It is no problem, because newcomers may get another `--join`.
 pub(super) fn dead_end(report: &ReplicaReport) -> Option<Warning> {
     let (what, next) = gms_core::replicas::DEAD_END;
-    report.is_dead_end.then(|| Warning::new("join_leads_nowhere", format!("{what}."), next))
+    report.is_dead_end.then(|| Warning::new(Code::JoinLeadsNowhere, format!("{what}."), next))
 }
 
 /// Returns the note on a reunion of the last day.
@@ -100,23 +100,23 @@ pub(super) fn reunited(reunion: &Reunion, members_only: bool) -> Warning {
         "Cluster {former} joined this one within the last day. Both had worked for at most {overlap}."
     );
     let check = if members_only { "the network" } else { "what the jobs did twice" };
-    Warning::new("reunited", what, format!("gms history says when; check {check}"))
+    Warning::new(Code::Reunited, what, format!("gms history says when; check {check}"))
 }
 
 /// Returns a note on voters that are not spread as they should be, unless that is a problem.
 pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
     let ips = || view.voters_by_seat().flatten().map(|voter| voter.endpoint.addr.ip());
     let zones = || view.voters_by_seat().flatten().filter_map(|voter| voter.tag("zone"));
-    let (kind, what, next) = match &voters.members[..] {
+    let (code, what, next) = match &voters.members[..] {
         all if all.len() < voters.wanted && voters.spares > 0 => (
-            "voters_changing",
+            Code::VotersChanging,
             "A spare is about to get a vote.".into(),
             "wait for that before you kill a voter",
         ),
         all if all.len() != voters.wanted => return None,
         [_] if view.len() == 1 => return None,
         [only] => (
-            "one_seed",
+            Code::OneSeed,
             format!("{only} is the only voter, so the cluster stops when it fails."),
             "run three replicas or more with --voters 3",
         ),
@@ -125,24 +125,23 @@ pub(super) fn note(view: &View, voters: &Voters) -> Option<Warning> {
             zones().find(|zone| zones().filter(|it| it == zone).count() * 2 >= all.len()) =>
         {
             let what = format!("Most voters run in zone {zone}, so the cluster stops when that zone fails.");
-            ("seeds_share_host", what, "run replicas in three zones or more")
+            (Code::SeedsShareHost, what, "run replicas in three zones or more")
         }
         all => {
             // A cluster on loopback is only a trial.
             let ip =
                 ips().find(|ip| !ip.is_loopback() && ips().filter(|it| it == ip).count() * 2 >= all.len())?;
             let what = format!("Most voters run at {ip}, so the cluster stops when that host fails.");
-            ("seeds_share_host", what, "run replicas on three hosts or more; a vote then moves by itself")
+            (Code::SeedsShareHost, what, "run replicas on three hosts or more; a vote then moves by itself")
         }
     };
-    Some(Warning::new(kind, what, next))
+    Some(Warning::new(code, what, next))
 }
 
 /// Returns a note on replicas among fixed seeds. It is no problem, so that rolling restarts can wait for health.
 pub(super) fn unconverted(view: &View) -> Option<Warning> {
     let replicas = view.records().filter(|it| ReplicaSetup::voters_of(it).is_some());
     let names = some(replicas.map(|it| it.name.clone()));
-    let kind = "fixed_seeds";
     (!names.is_empty()).then(|| {
         let what = format!("The seeds are fixed and never replaced, despite --join any: on {names}.");
         // The view looks the same in both directions of a conversion, so each step names its goal.
@@ -151,6 +150,6 @@ pub(super) fn unconverted(view: &View) -> Option<Warning> {
             "to keep fixed seeds, restart these with --join {seeds} and without --voters or --trust-dns; to \
              have voters replaced, run gms seeds set auto once all members have --join any:HOST"
         );
-        Warning::new(kind, what, next)
+        Warning::new(Code::FixedSeeds, what, next)
     })
 }

@@ -17,10 +17,11 @@ use gms_core::{Timestamp, view};
 use gms_text::argument;
 
 use super::{micros, replicas, variant_name};
+use crate::health::NAMED_MAX;
 use crate::health::services::OPEN_THE_PORT;
-use crate::health::{NAMED_MAX, SERVICE_FAILING};
 use crate::values::some;
 use crate::values::{Unknown, whole_millis};
+use crate::warning::{Code, Protocol, Subject};
 use crate::{
     AnswerKind, Member, MemberService, Office, Quorum, Recipients, Seat, Seed, Seeds, Timing, View, Voters,
     Warning, WireVersions,
@@ -36,7 +37,7 @@ pub fn view(cluster: &str, status: &Status, warnings: &[event::Warning]) -> View
     let (view, quorum) = (status.view.as_deref(), &status.quorum);
     let seat = |seed: &SeedRow| Seat { name: seed.name.to_string(), member: seed.member.clone() };
     let warning = |it: &event::Warning| {
-        warning(variant_name(it), &format!("{it}."), &advice(it)).about(subjects(status, it))
+        Warning::spelled(variant_name(it), format!("{it}."), advice(it)).about(subject(status, it))
     };
     let mut problems: Vec<_> =
         warnings.iter().filter(|it| !blames_tcp_for_silence(status, it)).map(warning).collect();
@@ -101,7 +102,7 @@ fn blames_tcp_for_silence(status: &Status, warning: &event::Warning) -> bool {
 
 /// A warning or a note of the view.
 pub fn warning(kind: &str, what: &str, next: &str) -> Warning {
-    Warning::new(kind, what, next)
+    Warning::spelled(kind, what, next)
 }
 
 /// Returns the advice on a job's problem for a reader who has just run `gms why`.
@@ -110,25 +111,26 @@ pub fn step_after_why(problem: &Warning) -> &str {
 }
 
 /// Returns what a warning concerns, if it may share its cause with another.
-fn subjects(status: &Status, warning: &event::Warning) -> Vec<String> {
-    let me = status.me.name.clone();
+fn subject(status: &Status, warning: &event::Warning) -> Subject {
+    let me = &status.me.name;
     match warning {
         event::Warning::SeedsNotStored(_)
         | event::Warning::SnapshotNotStored(_)
         | event::Warning::DistantJoin { .. }
-        | event::Warning::FewVoters { .. } => vec![me],
+        | event::Warning::FewVoters { .. } => Subject::member(me),
         event::Warning::SeedsLag(lagging) => {
             let is_named = |it: &&SeedRow| lagging.contains(&it.name) || lagging.contains(&it.shown_name());
-            status.seeds.iter().filter(is_named).filter_map(|it| it.member.clone()).collect()
+            let voters = status.seeds.iter().filter(is_named).filter_map(|it| it.member.clone());
+            Subject::members(&Vec::from_iter(voters))
         }
         event::Warning::OneChannel { member, has_streams, .. } => {
-            vec![me, member.clone(), if *has_streams { "UDP" } else { "TCP" }.into()]
+            Subject::link(me, member, Some(if *has_streams { Protocol::Udp } else { Protocol::Tcp }))
         }
-        event::Warning::CertificateExpiring { member: name, .. }
-        | event::Warning::CertificateExpired { member: name, .. }
-        | event::Warning::RenewalRefused { member: name, .. }
-        | event::Warning::AuthorityExpiring { subject: name, .. } => vec![name.clone()],
-        _ => Vec::new(),
+        event::Warning::CertificateExpiring { member, .. }
+        | event::Warning::CertificateExpired { member, .. }
+        | event::Warning::RenewalRefused { member, .. } => Subject::member(member),
+        event::Warning::AuthorityExpiring { subject, .. } => Subject::Authority(subject.clone()),
+        _ => Subject::Unnamed,
     }
 }
 
@@ -153,7 +155,11 @@ fn planned_waits(view: &view::View) -> impl Iterator<Item = Warning> {
             let stop = format!("end the run with gms jobs stop {}", argument(&role.name));
             (format!("the run of {name} to end, and then hands the job over"), stop)
         };
-        Some(warning("handover_waits", &format!("{owner} waits for {what}."), &format!("wait, or {next}")))
+        Some(Warning::new(
+            Code::HandoverWaits,
+            format!("{owner} waits for {what}."),
+            format!("wait, or {next}"),
+        ))
     })
 }
 
@@ -164,7 +170,7 @@ fn single_point(view: &view::View) -> Option<Warning> {
         let what = format!("{name} is the only voter, so the cluster stops when it fails.");
         let next = "stop all members, and start them with the same three hosts in --join, or with \
                     --join any:HOST if no host is permanent; if they have a --state-dir, use gms seeds set instead";
-        return Some(warning("one_seed", &what, next));
+        return Some(Warning::new(Code::OneSeed, what, next));
     }
     let ips = || view.voters_by_seat().flatten().map(|voter| voter.endpoint.addr.ip());
     // Two seeds have their own note, and a cluster on loopback is only a trial.
@@ -172,7 +178,7 @@ fn single_point(view: &view::View) -> Option<Warning> {
         .filter(|ip| view.seats() > 2 && !ip.is_loopback())
         .find(|ip| ips().filter(|it| it == ip).count() * 2 >= view.seats())?;
     let what = format!("At least half of the voters run at {ip}, so the cluster stops when that host fails.");
-    Some(warning("seeds_share_host", &what, "give each voter its own host, with gms seeds set"))
+    Some(Warning::new(Code::SeedsShareHost, what, "give each voter its own host, with gms seeds set"))
 }
 
 /// Advice that changes no grade. `voters` is `None` if the voters are fixed seeds.
@@ -182,7 +188,11 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
     let knows_voters = status.view.is_some() || status.me.seat.is_some();
     if status.quorum.seeds_total == 2 && voters.is_none() && knows_voters {
         let what = "With two voters, the cluster stops when either fails.";
-        notes.push(warning("two_seeds", what, "add a third voter on any small host, with gms seeds set"));
+        notes.push(Warning::new(
+            Code::TwoSeeds,
+            what,
+            "add a third voter on any small host, with gms seeds set",
+        ));
     }
     if let Some(view) = status.view.as_deref()
         && !status.is_stale()
@@ -199,7 +209,7 @@ fn notes(status: &Status, voters: Option<&Voters>) -> Vec<Warning> {
         let all = if voters.is_some() { "replicas" } else { "voters" };
         let what = "Schedules live in memory, so a run can be lost when most voters restart together.";
         let next = format!("start the {all} with --state-dir, and without --durable-schedules=false");
-        notes.push(warning("schedules_in_memory", what, &next));
+        notes.push(Warning::new(Code::SchedulesInMemory, what, next));
     }
     if !status.is_stale() {
         notes.extend(status.view.iter().flat_map(|view| planned_waits(view)));
@@ -227,7 +237,7 @@ fn failing_services(status: &Status) -> Vec<Warning> {
     if failing.len() > NAMED_MAX {
         let what =
             format!("The health checks of {} more services fail on some members.", failing.len() - NAMED_MAX);
-        notes.push(warning(SERVICE_FAILING, &what, "gms members shows them"));
+        notes.push(Warning::new(Code::ServiceFailing, what, "gms members shows them"));
     }
     notes
 }
@@ -252,7 +262,8 @@ fn failing_service(name: Option<&str>, entries: &[Cow<'_, gms_core::Member>]) ->
             "read the member's log there, and repair the service",
         )
     };
-    warning(SERVICE_FAILING, &what, next).about(name)
+    Warning::new(Code::ServiceFailing, what, next)
+        .about(name.map_or(Subject::Unnamed, |name| Subject::Service(name.into())))
 }
 
 /// Where the cluster keeps its schedules.

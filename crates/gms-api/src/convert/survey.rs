@@ -22,6 +22,7 @@ use super::authorities::{self, Authorities};
 use super::default_dir;
 use crate::health::cluster::check_ports;
 use crate::values::some;
+use crate::warning::{Code, Subject};
 use crate::{State, Warning};
 
 /// In a larger cluster, a survey covers only the voters and the hosts of jobs.
@@ -144,7 +145,7 @@ impl Survey {
                 && !is_reported
             {
                 let next = format!("run gms status on {name}; repair its network, or give it more CPU");
-                found.links.push(Warning::new("member_unreachable", what, next).about([name]));
+                found.links.push(unreachable(name, what, next));
             }
         }
         // This needs all reports, so it can't be part of the first loop.
@@ -156,7 +157,7 @@ impl Survey {
                 if row.status == MemberStatus::Alive {
                     let what = format!("{name} does not answer {}.", self.by);
                     let next = "check that its host is up and on the network";
-                    found.links.push(Warning::new("member_unreachable", what, next).about([name]));
+                    found.links.push(unreachable(name, what, next));
                 }
             } else {
                 unchecked.push(row);
@@ -237,11 +238,15 @@ impl Survey {
         };
         let names = some(unchecked.iter().map(|row| row.member.name.clone()));
         Warning::new(
-            "not_checked",
+            Code::NotChecked,
             format!("Status could not check the links, disks and keys of {names}."),
             next,
         )
     }
+}
+
+fn unreachable(name: &str, what: String, next: impl Into<String>) -> Warning {
+    Warning::new(Code::MemberUnreachable, what, next).about(Subject::member(name))
 }
 
 /// Whether a failover can count on a member.
@@ -330,7 +335,7 @@ fn broken_links(
                 problems.insert(
                     // Both directions of a link share one key.
                     (one.min(other), one.max(other)),
-                    Warning::new("link_broken", what, next).about([one, other]),
+                    Warning::new(Code::LinkBroken, what, next).about(Subject::link(one, other, None)),
                 );
             }
         }
@@ -358,9 +363,10 @@ fn add_separations(status: &Status, reports: &[(&Member, &Report)], found: &mut 
     for (one, other) in links {
         if [one, other].contains(&&status.me.name) {
             let what = format!("The link between {one} and {other} is down.");
-            found
-                .problems
-                .push(Warning::new("link_broken", what, check_ports(one, other)).about([one, other]));
+            found.problems.push(
+                Warning::new(Code::LinkBroken, what, check_ports(one, other))
+                    .about(Subject::link(one, other, None)),
+            );
         } else {
             elsewhere.push(format!("between {one} and {other}"));
         }
@@ -369,7 +375,7 @@ fn add_separations(status: &Status, reports: &[(&Member, &Report)], found: &mut 
         let what =
             format!("The link is down {}. No vote or job depends on that.", some(elsewhere.into_iter()));
         let next = "unless you separate them on purpose, let UDP and TCP pass both ways";
-        found.notes.push(Warning::new("link_broken", what, next));
+        found.notes.push(Warning::new(Code::LinkBroken, what, next));
     }
 }
 
@@ -387,7 +393,7 @@ fn keys_differ(reports: &[(&Member, &Report)]) -> Option<Warning> {
     let next = "before the next step of a key change, give all hosts the same key file and send SIGHUP; \
                 with the package, run systemctl reload gms";
     (groups.len() > 1).then(|| {
-        Warning::new("keys_differ", format!("The cluster keys differ: {}.", groups.join("; ")), next)
+        Warning::new(Code::KeysDiffer, format!("The cluster keys differ: {}.", groups.join("; ")), next)
     })
 }
 
@@ -402,7 +408,7 @@ fn remote_notes(others: &[(&Member, &Report)]) -> Vec<Warning> {
     hosts
         .into_iter()
         .map(|((kind, what, next), hosts)| {
-            Warning::new(kind, format!("On {}: {what}", some(hosts.into_iter())), next)
+            Warning::spelled(kind, format!("On {}: {what}", some(hosts.into_iter())), next)
         })
         .collect()
 }
@@ -423,31 +429,43 @@ fn remote_problems(
     all.filter(|(_, it)| dedup_key(it).is_none_or(|key| seen.insert(key)))
         .map(|(host, it)| {
             // Only a member that has seen the failure accepts `gms remove`.
-            let place = if it.kind == "member_missing" { format!("on {host}, ") } else { String::new() };
-            Warning::new(&it.kind, format!("On {host}: {}", it.what), place + &it.next).about(&it.about)
+            let place = if it.code == Code::MemberMissing { format!("on {host}, ") } else { String::new() };
+            Warning { what: format!("On {host}: {}", it.what), next: place + &it.next, ..it.clone() }
         })
         .collect()
 }
 
-/// Identifies a problem that several members may report, by its kind and by what it concerns.
-/// Returns `None` for a problem that is local to one host.
-fn dedup_key(problem: &Warning) -> Option<(String, BTreeSet<String>)> {
-    let concerns = match problem.kind.as_str() {
-        _ if let Some(name) = hearsay::holder(problem) => BTreeSet::from([name.to_owned()]),
-        "packet_loss" | "authority_expiring" if !problem.about.is_empty() => {
-            problem.about.iter().cloned().collect()
-        }
-        // The advice in `next` names the member.
-        "member_missing" | "member_flapping" => BTreeSet::from([problem.next.clone()]),
+/// What tells the problems of one code apart, whichever member reports them.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Identity<'a> {
+    /// The cluster has one such problem at most.
+    Only,
+    Subject(&'a Subject),
+    /// The ends of a link, in either order.
+    Ends(BTreeSet<&'a String>),
+    /// A report has no subject for it. Its text contains no measurements, which would differ between members.
+    Text(&'a str),
+}
+
+/// Identifies a problem that several members may report. Returns `None` for one that is local to one host.
+fn dedup_key(problem: &Warning) -> Option<(Code, Identity<'_>)> {
+    let identity = match (problem.code, &problem.subject) {
+        (Code::PacketLoss, Subject::Link(link)) => Identity::Ends(link.ends.iter().collect()),
         // All members on one side of a cut hold nearly the same ones.
-        "member_held" => BTreeSet::new(),
-        // These texts contain no measurements, which would differ between members.
-        "certificate_expiring"
-        | "certificate_expired"
-        | "authority_expiring"
-        | "renewal_refused"
-        | "other_seeds" => BTreeSet::from([problem.what.clone()]),
+        (Code::MemberHeld, _) => Identity::Only,
+        (
+            Code::MemberMissing
+            | Code::MemberFlapping
+            | Code::CertificateExpiring
+            | Code::CertificateExpired
+            | Code::AuthorityExpiring,
+            subject,
+        ) => match subject {
+            Subject::Unnamed => Identity::Text(&problem.what),
+            named => Identity::Subject(named),
+        },
+        (Code::RenewalRefused | Code::OtherSeeds, _) => Identity::Text(&problem.what),
         _ => return None,
     };
-    Some((problem.kind.clone(), concerns))
+    Some((problem.code, identity))
 }

@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use super::NAMED_MAX;
 use crate::members::WITHHOLDS;
 use crate::values::some;
+use crate::warning::{Code, Subject};
 use crate::{AnswerKind, History, Member, MemberStatus, PastView, Seed, Seeds, State, View, Warning};
 
 /// Loss at which a link is a problem: the same as for the event `link_degraded`.
@@ -27,10 +28,6 @@ pub(crate) const BROKEN_LINK_LOSS: f64 = 0.4;
 pub const MISSED_FOR: u64 = 3600;
 /// A startup grace period up to this length needs no explanation.
 const USUAL_GRACE_PERIOD_MAX: Duration = Duration::from_secs(10);
-/// The note on listed addresses at which no replica answers.
-pub(crate) const JOIN_SILENT: &str = "join_silent";
-/// The note on a process that was started, but does not get into the cluster.
-pub(crate) const KEPT_OUT: &str = "joiner_kept_out";
 
 impl View {
     /// Returns the settings with which the member compares other processes' answers.
@@ -48,23 +45,23 @@ impl View {
 /// Adds any problem with this member's own state. Returns whether it is *stuck*: without a working majority.
 pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
     let me = &view.me;
-    let mut problem = |kind, what: String, next: &str| problems.push(Warning::new(kind, what, next));
+    let mut problem = |code, what: String, next: &str| problems.push(Warning::new(code, what, next));
     match &view.state {
         // The voters' packets arrive, so the fault is probably in the other direction.
         State::Isolated if view.quorum.reachable >= view.quorum.needed => problem(
-            "no_majority",
+            Code::NoMajority,
             format!(
                 "{me} hears a majority of the voters, but they don't renew its lease, so it must not act for the cluster."
             ),
             &check_ports("the voters", me),
         ),
         State::Isolated => problem(
-            "no_majority",
+            Code::NoMajority,
             format!("{me} has no contact with a majority of the voters, so it must not act for the cluster."),
             "start the missing voters, or repair the network between them and this member",
         ),
         State::Joining => problem(
-            "not_joined",
+            Code::NotJoined,
             format!("{me} is in no cluster yet: it waits for the voters."),
             "start the missing voters; if they run, this member's log says what keeps it out",
         ),
@@ -74,28 +71,28 @@ pub(super) fn standing(view: &View, problems: &mut Vec<Warning>) -> bool {
                 |left| format!("in {} s", left.div_ceil(1000)),
             );
             problem(
-                "excluded",
+                Code::Excluded,
                 format!("{me} was removed from the cluster. It joins again {when}."),
                 &format!("gms why {}; then wait, or restart it", argument(me)),
             );
         }
         State::Resting => {
             let (what, next) = resting(view);
-            problem("cluster_starting", what, &next);
+            problem(Code::ClusterStarting, what, &next);
             return false;
         }
         State::Leaving => {
-            problem("leaving", format!("{me} is leaving."), "run gms status on another host");
+            problem(Code::Leaving, format!("{me} is leaving."), "run gms status on another host");
             return false;
         }
         State::Member if view.quorum.reachable < view.quorum.needed => problem(
-            "no_majority",
+            Code::NoMajority,
             format!("{me} has just lost the majority of the voters, and may act only for a moment more."),
             "start the missing voters, or repair the network between them and this member",
         ),
         State::Member => return false,
         other => problem(
-            "no_majority",
+            Code::NoMajority,
             format!("{me} is in the state {:?}, which this gms does not know.", other.as_str()),
             "use the same release of gms as the member",
         ),
@@ -178,15 +175,15 @@ pub(super) fn missing_seeds(
         };
         let what = format!("Voter {name}{voter} {answer}.{margin}");
         let problem = if seed.misfit {
-            Warning::new("seed_misfit", what, next)
+            Warning::new(Code::SeedMisfit, what, next)
         } else if view.state == State::Joining && history.views.is_empty() {
             // This may be the first host of a new cluster, which has nothing to recover.
-            Warning::new("seed_missing", what, next)
+            Warning::new(Code::SeedMissing, what, next)
         } else {
             let way = if is_stuck { way_out(seeds) } else { "use gms seeds set" };
-            Warning::new("seed_missing", what, format!("{next}; if it is permanently lost, {way}"))
+            Warning::new(Code::SeedMissing, what, format!("{next}; if it is permanently lost, {way}"))
         };
-        problems.push(problem.about([name]));
+        problems.push(problem.about(Subject::Seed(name.clone())));
     }
 }
 
@@ -315,7 +312,8 @@ pub(crate) fn remove_command(name: &str) -> String {
 pub(crate) fn missing_member(name: &str, when: &str) -> Warning {
     let next =
         format!("gms why {}; then start it, or give it up with {}", argument(name), remove_command(name));
-    Warning::new("member_missing", format!("{name} failed {when} and has not come back."), next).about([name])
+    Warning::new(Code::MemberMissing, format!("{name} failed {when} and has not come back."), next)
+        .about(Subject::member(name))
 }
 
 /// Names the members that followers still get, although the view lacks them.
@@ -330,7 +328,7 @@ pub(crate) fn held_members(view: &View, peers: &PeerReport) -> Option<Warning> {
     } else {
         "wait, because each soon rejoins or leaves the list".into()
     };
-    Some(Warning::new("member_held", what, next))
+    Some(Warning::new(Code::MemberHeld, what, next))
 }
 
 pub(crate) fn packet_loss(view: &View, member: &Member) -> Option<Warning> {
@@ -350,14 +348,15 @@ pub(crate) fn lasting_loss(view: &View, member: &Member) -> Option<Warning> {
 }
 
 fn lossy_link(me: &str, peer: &str, what: String) -> Warning {
-    Warning::new("packet_loss", what, format!("repair the network between {me} and {peer}")).about([me, peer])
+    Warning::new(Code::PacketLoss, what, format!("repair the network between {me} and {peer}"))
+        .about(Subject::link(me, peer, None))
 }
 
 /// The problem of a member whose release is too old to share a cluster with this one.
 pub(crate) fn unsupported_member(name: &str) -> Warning {
     let what = format!("{name} runs a release before 0.2.0, which this release does not support.");
     let next = "upgrade it to 0.2.0 first, or stop it and start this release on its files";
-    Warning::new("member_unsupported", what, next).about([name])
+    Warning::new(Code::MemberUnsupported, what, next).about(Subject::member(name))
 }
 
 /// Adds the members that are silent, suspected, lose packets or have an outdated `--join`.
@@ -373,14 +372,14 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
         if has_majority(view) && member.status == MemberStatus::Alive && is_long_silent {
             problems.push(
                 Warning::new(
-                    "member_silent",
+                    Code::MemberSilent,
                     format!(
                         "{name} answers when it is asked, but has been out of contact for {} s.",
                         silent / 1000
                     ),
                     format!("{}; if no packets get lost, see the log of {name}", check_ports(name, &view.me)),
                 )
-                .about([name]),
+                .about(Subject::member(name)),
             );
         }
         if member.status != MemberStatus::Alive {
@@ -391,14 +390,14 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
             };
             problems.push(
                 Warning::new(
-                    "member_suspected",
+                    Code::MemberSuspected,
                     format!(
                         "{name} may have failed: it is being checked, after {} of silence.",
                         gms_text::millis(silent)
                     ),
                     next,
                 )
-                .about([name]),
+                .about(Subject::member(name)),
             );
         }
         // Packets with another key count as lost, although the network is fine.
@@ -409,7 +408,7 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
     for name in &seeds.outdated {
         let what = format!("{name} was started with another --join list than the cluster has.");
         problems.push(Warning::new(
-            "outdated_seeds",
+            Code::OutdatedSeeds,
             what,
             "gms seeds shows the right list: restart the member with it",
         ));

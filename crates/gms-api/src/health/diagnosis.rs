@@ -5,7 +5,7 @@
 //! needs the cause, its effect and one step.
 //!
 //! Each *rule* looks for one cause in the facts, and takes the problems that it explains. It knows
-//! a problem by its code and by the names in [`Warning::about`], and never reads a sentence. A
+//! a problem by its code and by its subject, and never reads a sentence. A
 //! problem that no rule takes is its own cause, so grouping hides nothing.
 
 mod advertised;
@@ -26,6 +26,7 @@ use utoipa::ToSchema;
 
 use super::{Health, NAMED_MAX, services};
 use crate::values::some;
+use crate::warning::Code;
 use crate::{Candidate, History, Member, Roles, Seed, Seeds, Service, View, Warning};
 
 /// A verdict as people read it. Its wording may change in any release.
@@ -113,8 +114,28 @@ impl Health {
     }
 }
 
-/// A cause in words: its summary, its details and the next step.
-type Words = (String, Vec<String>, String);
+/// A [`Cause`] before it has its problems.
+struct Words {
+    summary: String,
+    details: Vec<String>,
+    next: String,
+}
+
+impl Words {
+    fn new(summary: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { summary: summary.into(), details: Vec::new(), next: next.into() }
+    }
+
+    /// The problem as its own cause.
+    fn of(problem: &Warning) -> Self {
+        Self::new(&problem.what, &problem.next)
+    }
+
+    fn detail(mut self, line: impl Into<String>) -> Self {
+        self.details.push(line.into());
+        self
+    }
+}
 
 /// A diagnosis in progress.
 struct Grouping<'a> {
@@ -137,12 +158,12 @@ impl<'a> Grouping<'a> {
     }
 
     /// Returns the open problems with these codes.
-    fn find(&self, codes: &[&str]) -> Vec<&'a Warning> {
+    fn find(&self, codes: &[Code]) -> Vec<&'a Warning> {
         self.open.iter().map(|(_, it)| *it).filter(|it| it.is(codes)).collect()
     }
 
     /// Adds a cause for the open problems that it `explains`, if there are any.
-    fn add(&mut self, (summary, details, next): Words, explains: impl Fn(&Warning) -> bool) {
+    fn add(&mut self, Words { summary, details, next }: Words, explains: impl Fn(&Warning) -> bool) {
         let problems: Vec<_> = self.open.extract_if(.., |(_, it)| explains(it)).map(|(n, _)| n).collect();
         if !problems.is_empty() {
             self.causes.push(Cause { summary, details, next, problems });
@@ -152,13 +173,16 @@ impl<'a> Grouping<'a> {
     /// Makes each remaining problem its own cause.
     fn finish(mut self, health: &Health, facts: &Facts<'_>) -> Diagnosis {
         while let Some(&(_, first)) = self.open.first() {
-            let alike = self.find(&[&first.kind]);
-            for problem in alike.iter().take(NAMED_MAX) {
-                self.add(problem.words(), |it| it == *problem);
+            // Only the string tells the codes of a newer release apart.
+            let is_alike = |it: &Warning| it.kind == first.kind;
+            let alike = Vec::from_iter(self.open.iter().map(|(_, it)| *it).filter(|it| is_alike(it)));
+            for problem in alike.into_iter().take(NAMED_MAX) {
+                self.add(Words::of(problem), |it| it == problem);
             }
             // A long run of one kind would push the others off the screen.
-            let more = format!("And {} more of this kind ({}).", self.find(&[&first.kind]).len(), first.kind);
-            self.add((more, Vec::new(), "gms status --verbose lists all".into()), |it| it.kind == first.kind);
+            let left = self.open.iter().filter(|(_, it)| is_alike(it)).count();
+            let more = format!("And {left} more of this kind ({}).", first.kind);
+            self.add(Words::new(more, "gms status --verbose lists all"), is_alike);
         }
         let Self { mut causes, mut notes, voters_up, .. } = self;
         // Problems are ordered worst first, and every cause has at least one.
@@ -166,7 +190,11 @@ impl<'a> Grouping<'a> {
         // Drained jobs have a cause that says so.
         if !health.draining.is_empty() && !health.jobs.contains_key("drained") {
             let what = format!("A drain keeps new work away from {}.", some(health.draining.iter().cloned()));
-            notes.push(Warning::new("draining", what, "when the maintenance is over, run gms undrain there"));
+            notes.push(Warning::new(
+                Code::Draining,
+                what,
+                "when the maintenance is over, run gms undrain there",
+            ));
         }
         let members = &facts.view.members;
         let mut voters: Vec<_> =
@@ -307,21 +335,6 @@ impl Facts<'_> {
     fn candidates(&self, job: &str) -> &[Candidate] {
         let role = self.roles.roles.iter().find(|it| it.shard_of.as_ref().unwrap_or(&it.role) == job);
         role.and_then(|it| it.job.as_ref()).map_or(&[], |it| &it.candidates)
-    }
-}
-
-impl Warning {
-    fn is(&self, codes: &[&str]) -> bool {
-        codes.contains(&self.kind.as_str())
-    }
-
-    fn concerns(&self, name: &str) -> bool {
-        self.about.iter().any(|it| it == name)
-    }
-
-    /// The problem as its own cause.
-    fn words(&self) -> Words {
-        (self.what.clone(), Vec::new(), self.next.clone())
     }
 }
 

@@ -15,6 +15,7 @@ use jiff::Timestamp;
 
 use super::cluster;
 use crate::values::whole_millis;
+use crate::warning::{Code, Subject};
 use crate::{Absence, History, View, Warning};
 
 /// This many failures in a row are a problem.
@@ -62,12 +63,12 @@ pub(crate) fn problems(view: &View, history: &History, now_ms: u64) -> Vec<Warni
             "{name} keeps failing and coming back: {count} times, last {ago} s ago. \
              This clears once it has stayed for {needed} s."
         );
-        // Other members know their own report of this problem by these words, also in 0.2.0.
+        // Members of 0.2.0 know their own report of this problem by these words.
         let next = format!(
             "gms why {}; then run gms doctor on its host, and repair what that finds",
             gms_text::argument(name)
         );
-        Warning::new("member_flapping", what, next).about([name])
+        Warning::new(Code::MemberFlapping, what, next).about(Subject::member(name))
     };
     members(view, history, now_ms).into_iter().map(problem).collect()
 }

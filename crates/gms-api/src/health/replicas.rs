@@ -11,6 +11,7 @@ use gms_core::replicas::{ReplicaReport, ReplicaSetup, Wait};
 use gms_core::seeds::SeedName;
 
 use super::{NAMED_MAX, cluster};
+use crate::warning::{Code, Subject};
 use crate::{History, MemberStatus, Seeds, State, View, Voters, Warning};
 
 /// How to finish a conversion between fixed seeds and replicas, in either direction.
@@ -30,7 +31,7 @@ pub(super) fn standing(view: &View, seeds: &Seeds) -> Option<Warning> {
     let next = match view.state {
         State::Joining => {
             return Some(Warning::new(
-                "not_joined",
+                Code::NotJoined,
                 format!("{me} is in no cluster yet."),
                 "see this member's log",
             ));
@@ -55,7 +56,7 @@ fn no_majority(view: &View, seeds: &Seeds, wait: Option<&str>, next: String) -> 
     let missed = if silent.is_empty() { silent } else { format!(" It misses {silent}.") };
     let wait = wait.map(|why| format!(" It is waiting: {why}.")).unwrap_or_default();
     let what = format!("{me} has no contact with a majority of the voters, so {effect}.{missed}{wait}");
-    Warning::new("no_majority", what, next)
+    Warning::new(Code::NoMajority, what, next)
 }
 
 /// Adds what a replica waits for. The first of the `problems` says that it can't act.
@@ -73,19 +74,19 @@ pub(crate) fn explain_wait(
         next.unwrap_or_else(|| "wait; if this lasts, read this member's log, and run gms doctor".into());
     // The replica waits for a bootstrap, which is a problem of its own. Other waits replace the first problem.
     if report.census.is_some() || *wait == Wait::Unlisted {
-        problems.retain(|it| it.kind != "not_joined");
+        problems.retain(|it| it.code != Code::NotJoined);
         let census = report.census.as_ref().map(|census| format!(" {census}")).unwrap_or_default();
         let what = format!("{me} waits for a cluster to start: {why}.{census}");
         // A member that had a majority should first try to get it back.
-        let place = usize::from(problems.first().is_some_and(|it| it.kind == "no_majority"));
-        problems.insert(place, Warning::new("needs_bootstrap", what, next));
+        let place = usize::from(problems.first().is_some_and(|it| it.code == Code::NoMajority));
+        problems.insert(place, Warning::new(Code::NeedsBootstrap, what, next));
     } else if let Some(first) = problems.first_mut() {
-        match (first.kind.as_str(), wait) {
-            ("not_joined", _) => {
+        match (first.code, wait) {
+            (Code::NotJoined, _) => {
                 (first.what, first.next) = (format!("{me} is in no cluster yet: {why}."), next)
             }
             (
-                "no_majority",
+                Code::NoMajority,
                 Wait::Unresolved
                 | Wait::OtherSite(_)
                 | Wait::Mismatch(_)
@@ -108,7 +109,7 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
     if !fixed.is_empty() {
         let fixed = fixed.join(", ");
         let what = format!("Only some votes belong to fixed seeds ({fixed}), so no lost voter is replaced.");
-        problems.push(Warning::new("conversion_unfinished", what, CONVERT));
+        problems.push(Warning::new(Code::ConversionUnfinished, what, CONVERT));
     }
     let (eligible, wanted) = (voters.members.len() + voters.spares, voters.wanted);
     // Without jobs, a lost majority needs no operator, so any size is fine.
@@ -119,14 +120,15 @@ pub(super) fn missing_voters(view: &View, voters: &Voters, seeds: &Seeds) -> Vec
             next += "; a member gets no vote with --voters 0, a broken --state-dir, or without the voters' \
                      durable schedules, which need --state-dir";
         }
-        problems.push(Warning::new("too_few_voters", what, next));
+        problems.push(Warning::new(Code::TooFewVoters, what, next));
     }
     for name in seeds.seeds.iter().filter(|it| !it.reachable).filter_map(|it| it.member.as_ref()) {
         // A voter that is being checked has its own problem.
         if view.members.iter().any(|it| it.name == *name && it.status == MemberStatus::Alive) {
             let next = cluster::check_ports(name, &view.me) + ", or stop that replica";
             problems.push(
-                Warning::new("seed_missing", format!("Voter {name} is not in contact."), next).about([name]),
+                Warning::new(Code::SeedMissing, format!("Voter {name} is not in contact."), next)
+                    .about(Subject::Seed(name.clone())),
             );
         }
     }
@@ -140,7 +142,7 @@ pub(super) fn failed_members(view: &View, history: &History, now_ms: u64) -> imp
         let next = format!("if you did not expect that, see gms why {}", gms_text::argument(names.first()?));
         let more = if lost.len() > NAMED_MAX { " and others" } else { "" };
         let what = format!("{}{more} {how} within the last hour.", names.join(", "));
-        Some(Warning::new("member_missing", what, next))
+        Some(Warning::new(Code::MemberMissing, what, next))
     };
     // The survivors are still on their way while a cluster is new.
     let vanished =

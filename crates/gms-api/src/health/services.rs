@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::values::some;
+use crate::warning::Code;
 use crate::{Member, MemberService, MemberStatus, Service, Warning};
 
 /// The step for a service whose port is closed.
@@ -80,7 +81,7 @@ pub(super) fn problems(members: &[Member], counts: &BTreeMap<String, ServiceCoun
             ),
         };
         let next = format!("{repair}; if it is down on purpose, drain it");
-        Some(Warning::new("service_down", sentence(name, places), next))
+        Some(Warning::new(Code::ServiceDown, sentence(name, places), next))
     };
     counts.iter().filter(|(_, count)| count.is_down()).filter_map(|(name, _)| problem(name)).collect()
 }

@@ -290,7 +290,7 @@ fn a_fellow_survivor_is_not_missed() {
 fn causes_with((field, value): (&str, Value), problems: &[&str]) -> Vec<String> {
     let problem = |text: &&str| {
         let (code, about) = text.split_once(' ').unwrap();
-        Warning::new(code, *text, "").about(about.split(' '))
+        json!({ "kind": code, "what": text, "about": Vec::from_iter(about.split(' ')) })
     };
     let mut view = view("member");
     view["members"][2][field] = value;

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::Warning;
 use crate::values::whole_millis;
+use crate::warning::Code;
 
 /// The longest stall or cut that a job survives, in percent of T.
 const SURVIVED_PERCENT: u64 = 55;
@@ -76,7 +77,7 @@ impl TimeoutAdvice {
             gms_text::millis(ms)
         );
         let next = format!("remove its cause, or set --member-timeout {shortest:?} if that is normal");
-        Some(Warning::new("timeout_tight", what, next))
+        Some(Warning::new(Code::TimeoutTight, what, next))
     }
 }
 

@@ -11,15 +11,16 @@ use gms_core::roles::{CrontabEdit, JobState, JobStatus, Mistake, label};
 use super::words;
 use crate::Warning;
 use crate::values::some;
+use crate::warning::Code;
 
 /// What is wrong between the lines from which hosts have this job.
 pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
     let mut lines =
         job.candidacies.iter().filter_map(|(member, it)| Some((*member, it, it.report.crontab.as_ref()?)));
-    let (kind, what, next) = if job.state == JobState::Dropped {
+    let (code, what, next) = if job.state == JobState::Dropped {
         let hosts = some(lines.map(|(member, it, _)| words::host(member, it)));
         (
-            "job_dropped",
+            Code::JobDropped,
             format!("does not run: other hosts have removed it, and only the crontab on {hosts} has it"),
             format!(
                 "remove its line there too, or let it run with gms jobs resume {}",
@@ -31,14 +32,14 @@ pub(super) fn line_problem(role: &str, job: &JobStatus<'_>) -> Option<Warning> {
         let other = lines.find(|other| other.2.clashes_with(first.2))?;
         let [one, other] = [first, other].map(|(member, it, _)| words::host(member, it));
         (
-            "job_clash",
+            Code::JobClash,
             format!(
                 "is the name of different jobs in two crontabs, on {one} and on {other}, so only one of them runs"
             ),
             "give one of them its own name, with \"# gms: name=NAME\" above its line".into(),
         )
     };
-    Some(Warning::new(kind, format!("{} {what}.", label(role)), next))
+    Some(Warning::new(code, format!("{} {what}.", label(role)), next))
 }
 
 /// Names the line that is wrong in every copy, if there is one.
@@ -63,7 +64,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
         }
     }
     let mut found = Vec::new();
-    let mut add = |kind: &str, what: String, next: &str| found.push(Warning::new(kind, what, next));
+    let mut add = |code: Code, what: String, next: &str| found.push(Warning::new(code, what, next));
     if !refusals.is_empty() {
         let hosts = some(refusals.into_iter());
         let what =
@@ -72,11 +73,11 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
             Some(words) => format!("run gms cron --check {words} there, and correct the file"),
             None => "read the log of gms cron there, and correct the file".into(),
         };
-        add("crontab_refused", what, &next);
+        add(Code::CrontabRefused, what, &next);
     }
     if versions.len() > 1 {
         add(
-            "crontab_differs",
+            Code::CrontabDiffers,
             difference(name, versions.into_values().collect(), now_ms),
             "give all hosts the same file and time zone, or each file its own --crontab-name",
         );
@@ -86,7 +87,7 @@ pub(super) fn problems(name: &str, job: &JobStatus<'_>, now_ms: u64) -> Vec<Warn
             "start gms cron (with the package: systemctl start gms-cron), or run gms jobs forget {}",
             gms_text::argument(&format!("crontab:{name}"))
         );
-        add("job_ownerless", format!("No host runs the crontab {name:?}."), &next);
+        add(Code::JobOwnerless, format!("No host runs the crontab {name:?}."), &next);
     }
     found
 }

@@ -16,6 +16,7 @@ use gms_core::view::View;
 use super::{crontab, words};
 use crate::health::CORRECT_CRONTAB;
 use crate::values::{some, whole_millis};
+use crate::warning::{Code, Subject};
 use crate::{CRONTAB_PREFIX, Warning};
 
 /// Member timeouts after which a run is overdue: longer than a takeover.
@@ -70,14 +71,14 @@ impl Problems {
     fn state(&mut self, view: &View, job: &JobStatus<'_>) {
         let Self { name, argument, why, list } = self;
         let ownerless = |because: &str, next: &str| {
-            warning("job_ownerless", &format!("{name} has no owner: {because}"), next)
+            warning(Code::JobOwnerless, &format!("{name} has no owner: {because}"), next)
         };
         list.push(match job.state {
             JobState::Starting if job.owner.is_some() => {
-                warning("job_starting", &format!("{name} waits until the new cluster may act"), "gms wait")
+                warning(Code::JobStarting, &format!("{name} waits until the new cluster may act"), "gms wait")
             }
             JobState::Starting => warning(
-                "job_starting",
+                Code::JobStarting,
                 &format!("{name} waits for its first owner"),
                 "wait, or repair the other problems",
             ),
@@ -87,8 +88,8 @@ impl Problems {
             }
             JobState::Drained => ownerless("its candidates are drained", "run gms undrain on one of them"),
             JobState::Orphaned if let Some(mistake) = wrong_line(view, job) => {
-                warning("job_ownerless", &format!("{name} does not run: {mistake}"), CORRECT_CRONTAB)
-                    .about([CRONTAB_PREFIX])
+                warning(Code::JobOwnerless, &format!("{name} does not run: {mistake}"), CORRECT_CRONTAB)
+                    .about(Subject::Crontab)
             }
             JobState::Orphaned => {
                 let last = job
@@ -103,7 +104,7 @@ impl Problems {
                 )
             }
             JobState::Suspended => warning(
-                "job_suspended",
+                Code::JobSuspended,
                 &format!("{name} is suspended on {}", hosts(job, |it| it.report.stopped)),
                 "send its program SIGCONT",
             ),
@@ -115,7 +116,7 @@ impl Problems {
                 if hosts.is_empty() {
                     return;
                 }
-                warning("job_failing", &format!("{name} is failing on {hosts}"), REPAIR_PROGRAM)
+                warning(Code::JobFailing, &format!("{name} is failing on {hosts}"), REPAIR_PROGRAM)
             }
             _ => return,
         });
@@ -133,18 +134,18 @@ impl Problems {
             let next = format!(
                 "install the program there, and make it executable; gms jobs show {argument} names it"
             );
-            list.push(warning("program_missing", &format!("{name} can't run on {lacking}"), &next));
+            list.push(warning(Code::ProgramMissing, &format!("{name} can't run on {lacking}"), &next));
         }
         if !lapsing.is_empty() {
             let next = "if gms got no CPU time, raise or remove the job's CPU limit; if not, repair that host's network";
-            list.push(warning("turns_lapsing", &format!("{name} keeps being stopped on {lapsing}"), next));
+            list.push(warning(Code::TurnsLapsing, &format!("{name} keeps being stopped on {lapsing}"), next));
         }
         let staying = job.candidacies.iter().filter(|(member, _)| !member.drains);
         let broken = some(staying.filter_map(|(member, it)| words::host_with(member, it, words::is_alarm)));
         if !broken.is_empty() {
             let next =
                 "repair that command there; then run systemctl reload gms-cron, or restart the job's gms";
-            list.push(warning("alarm_failing", &format!("The alarm of {name} fails on {broken}"), next));
+            list.push(warning(Code::AlarmFailing, &format!("The alarm of {name} fails on {broken}"), next));
         }
     }
 
@@ -164,7 +165,7 @@ impl Problems {
             [first, other].map(|(user, member, it)| format!("{user} on {}", words::host(member, it)));
         let what = format!("{} is the job of both {one} and {other}, so only one of them runs it", self.name);
         let next = "run gms cron as the same user everywhere, or give one job its own name with \"# gms: name=NAME\"";
-        self.list.push(warning("job_clash", &what, next));
+        self.list.push(warning(Code::JobClash, &what, next));
     }
 
     /// Hosts that could not take over.
@@ -173,12 +174,12 @@ impl Problems {
         if view.has_lost_standbys(role) {
             let next =
                 format!("start it on another host, or accept that with gms jobs forget-standbys {argument}");
-            list.push(warning("standby_lost", &format!("{name} has lost its last standby"), &next));
+            list.push(warning(Code::StandbyLost, &format!("{name} has lost its last standby"), &next));
         }
         let unhealthy = hosts(job, is_unhealthy);
         if !unhealthy.is_empty() && job.state != JobState::Unhealthy {
             let what = format!("The health check of {name} fails on {unhealthy}");
-            list.push(warning("candidate_unhealthy", &what, REPAIR_HEALTH));
+            list.push(warning(Code::CandidateUnhealthy, &what, REPAIR_HEALTH));
         }
         let failing = hosts(job, |it| it.report.failing && !is_explained(it));
         if !failing.is_empty() && !hosts_make_it_fail(job) {
@@ -186,7 +187,7 @@ impl Problems {
             // failures.
             let how = if job.restarts() == 0 { "does not work" } else { "has just failed repeatedly" };
             let what = format!("{name} {how} on {failing}");
-            list.push(warning("candidate_failing", &what, REPAIR_PROGRAM));
+            list.push(warning(Code::CandidateFailing, &what, REPAIR_PROGRAM));
         }
         let mut conflicts = job
             .candidacies
@@ -206,7 +207,7 @@ impl Problems {
                     (format!("{name} can't run on {host}, because of its schedule"), conflict.to_string())
                 }
             };
-            list.push(warning("other_schedule", &what, &next));
+            list.push(warning(Code::OtherSchedule, &what, &next));
         }
     }
 
@@ -216,7 +217,7 @@ impl Problems {
         let rerun_or_ack = format!("gms jobs run {argument}, or accept it with gms jobs ack {argument}");
         if let Some(gap) = progress.gap {
             list.push(warning(
-                "schedule_gap",
+                Code::ScheduleGap,
                 &words::gap(name, gap),
                 &format!("catch up with {rerun_or_ack}"),
             ));
@@ -224,18 +225,18 @@ impl Problems {
         match progress.open_failure() {
             Some((run, Outcome::Missed)) => {
                 let what = format!("{name} missed {}: it could not start in time", words::run(run));
-                list.push(investigate("job_failing", &what, why, &rerun_or_ack));
+                list.push(investigate(Code::JobFailing, &what, why, &rerun_or_ack));
             }
             Some((run, Outcome::Killed(code))) => {
                 let run = words::run(run);
                 let what =
                     format!("{name} left work in the background in {run} (exit {code}), and gms killed it");
                 let cure = "keep the work in the foreground, or set the job's wait-for-background to true";
-                list.push(warning("job_failing", &what, &format!("{cure}; then {rerun_or_ack}")));
+                list.push(warning(Code::JobFailing, &what, &format!("{cure}; then {rerun_or_ack}")));
             }
             Some((run, Outcome::Cancelled)) => {
                 let what = format!("{name} did not finish {}: an operator stopped it", words::run(run));
-                list.push(warning("job_failing", &what, &rerun_or_ack));
+                list.push(warning(Code::JobFailing, &what, &rerun_or_ack));
             }
             Some((run, outcome)) => {
                 // The stored run of an early release has no end time.
@@ -247,7 +248,7 @@ impl Problems {
                 };
                 let what = format!("{name} failed {when}{place} ({})", words::outcome(outcome));
                 list.push(warning(
-                    "job_failing",
+                    Code::JobFailing,
                     &what,
                     &format!("gms jobs logs {argument}; then {rerun_or_ack}"),
                 ));
@@ -277,7 +278,7 @@ impl Problems {
                 ""
             };
             list.push(warning(
-                "schedule_ahead",
+                Code::ScheduleAhead,
                 &what,
                 &format!("correct the clocks, then gms jobs resume {argument}{twice}"),
             ));
@@ -289,13 +290,13 @@ impl Problems {
             } else {
                 format!("let that run end, or end it with gms jobs stop {argument}")
             };
-            list.push(investigate("run_overdue", &what, why, &next));
+            list.push(investigate(Code::RunOverdue, &what, why, &next));
         } else if request_waits_since(job, &progress)
             .is_some_and(|ms| ms.max(reached_ms).saturating_add(grace_ms.max(REQUEST_PATIENCE_MS)) < now_ms)
         {
             let what = format!("{name} has not started the run that an operator asked for");
             let next = "its owner may ignore such requests, so correct that program or move the job";
-            let problem = warning("run_overdue", &what, &format!("{why}; {next}"));
+            let problem = warning(Code::RunOverdue, &what, &format!("{why}; {next}"));
             list.push(Warning { after_why: Some(next.into()), ..problem });
         // `passed_ms` is the newest missed slot that no run records, as after a skip during a run.
         // A snapshot of an older release may hold an outdated one, so it counts only if no later run has started.
@@ -309,13 +310,13 @@ impl Problems {
                 ("", accept)
             };
             list.push(investigate(
-                "runs_missed",
+                Code::RunsMissed,
                 &format!("{}{busy}", words::passed(name, slot_ms)),
                 why,
                 &next,
             ));
         } else if let Some(run) = progress.open_miss() {
-            list.push(investigate("runs_missed", &words::missed(name, run), why, &accept));
+            list.push(investigate(Code::RunsMissed, &words::missed(name, run), why, &accept));
         }
     }
 }
@@ -390,12 +391,12 @@ fn serving<'a>(job: &'a JobStatus<'a>) -> impl Iterator<Item = &'a (&'a gms_core
 }
 
 /// A problem whose advice is to run the command `why`, and then to take `step`.
-fn investigate(kind: &str, what: &str, why: &str, step: &str) -> Warning {
-    Warning { after_why: Some(step.into()), ..warning(kind, what, &format!("{why}; then {step}")) }
+fn investigate(code: Code, what: &str, why: &str, step: &str) -> Warning {
+    Warning { after_why: Some(step.into()), ..warning(code, what, &format!("{why}; then {step}")) }
 }
 
-fn warning(kind: &str, what: &str, next: &str) -> Warning {
-    Warning::new(kind, format!("{what}."), next)
+fn warning(code: Code, what: &str, next: &str) -> Warning {
+    Warning::new(code, format!("{what}."), next)
 }
 
 /// Whether the job is `Failing` because of its hosts. With a schedule and an owner, that state means a

@@ -3,10 +3,11 @@
 //! The symptoms are those of a firewall: the others answer, and nothing happens. Only the running member
 //! knows who answered where, so it finds the hint. This rule lets that correct the usual advice.
 
-use super::{Facts, Grouping};
+use super::{Facts, Grouping, Words};
+use crate::warning::Code;
 
 /// The problems of a member that can't reach its cluster.
-const SYMPTOMS: [&str; 3] = ["not_joined", "needs_bootstrap", "second_cluster"];
+const SYMPTOMS: [Code; 3] = [Code::NotJoined, Code::NeedsBootstrap, Code::SecondCluster];
 
 /// Call it right after the rules for a member outside its cluster, whose cause it rewrites.
 pub(super) fn wrong_address(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
@@ -14,7 +15,7 @@ pub(super) fn wrong_address(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     if grouping.causes.is_empty()
         && let Some(&problem) = grouping.find(&SYMPTOMS).first()
     {
-        grouping.add(problem.words(), |it| it == problem);
+        grouping.add(Words::of(problem), |it| it == problem);
     }
     let Some(cause) = grouping.causes.first_mut() else { return };
     cause.next = hint.next_or(&cause.next);

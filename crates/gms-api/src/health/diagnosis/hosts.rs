@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use super::{Facts, Grouping, Words, port};
 use crate::health::{NAMED_MAX, cluster};
 use crate::values::some;
+use crate::warning::{Code, Link, Protocol, Subject};
 use crate::{AnswerKind, Seed, Verdict, View, Warning};
 
 const IF_IT_RUNS: &str = "If it runs, gms status there says what keeps it out.";
@@ -31,20 +32,23 @@ pub(super) fn held(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let next =
         format!("check the network, and port {} for UDP and TCP; gms doctor tests both", port(&me.addr));
     // Without a subject, that code stands for the silent addresses of `--join`.
-    grouping
-        .add((summary, details, next), |it| it.is(&["member_held", "seed_missing"]) && it.about.is_empty());
-    grouping.notes.retain(|it| !it.is(&[cluster::JOIN_SILENT, "member_missing"]));
+    grouping.add(Words { summary, details, next }, |it| {
+        it.is(&[Code::MemberHeld, Code::SeedMissing]) && it.subject == Subject::Unnamed
+    });
+    grouping.notes.retain(|it| !it.is(&[Code::JoinSilent, Code::MemberMissing]));
 }
 
 /// Members were removed as failed. A voter among them also leaves its seed unanswered.
 pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     // Each entry: the name, the seed if the member voted, and its problem.
     let mut dead = Vec::new();
-    for problem in grouping.find(&["member_missing"]) {
-        let [name] = &problem.about[..] else { continue };
+    for problem in grouping.find(&[Code::MemberMissing]) {
+        let Some(name) = problem.member() else { continue };
         let seed = facts.seed_of(name);
-        let at_seed =
-            grouping.find(&["seed_missing", "seed_misfit"]).into_iter().find(|it| concerns_seed(it, seed));
+        let at_seed = grouping
+            .find(&[Code::SeedMissing, Code::SeedMisfit])
+            .into_iter()
+            .find(|it| concerns_seed(it, seed));
         match at_seed {
             // It has been started again, so the cause is whatever keeps it out.
             Some(obstacle) if seed.is_some_and(is_running) => {
@@ -53,7 +57,7 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
                 } else {
                     (obstacle.what.clone(), &problem.what)
                 };
-                let words = (summary, vec![detail.clone()], obstacle.next.clone());
+                let words = Words::new(summary, &obstacle.next).detail(detail);
                 grouping.add(words, |it| it == problem || it == obstacle);
             }
             _ => dead.push((name, seed, problem)),
@@ -61,22 +65,20 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     }
     let line = |name, problem: &Warning| removal(facts, name).unwrap_or_else(|| problem.what.clone());
     let (voters, has_majority) = (facts.view.quorum.seeds, cluster::has_majority(facts.view));
-    // The summary, details and next step: for one voter, one other member, or several members.
+    // For one voter, one other member, or several members.
     let words = match dead[..] {
         [] => return,
         // Without a majority there is no margin, and no voter can be replaced.
-        [(name, Some(_), problem)] if !has_majority => {
-            (line(name, problem), Vec::new(), "start it again".into())
-        }
-        [(name, Some(_), problem)] => (
-            line(name, problem),
-            vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
-            format!(
+        [(name, Some(_), problem)] if !has_majority => Words::new(line(name, problem), "start it again"),
+        [(name, Some(_), problem)] => Words {
+            summary: line(name, problem),
+            details: vec![format!("{name} is one of {voters} voters, so {}.", margin(facts))],
+            next: format!(
                 "start or reconnect it (gms why {} has the evidence); after a permanent loss, see gms seeds set --help",
                 gms_text::argument(name)
             ),
-        ),
-        [(name, None, problem)] => (line(name, problem), Vec::new(), problem.next.clone()),
+        },
+        [(name, None, problem)] => Words::new(line(name, problem), &problem.next),
         [(first, ..), ..] => {
             let names = some(dead.iter().map(|&(name, ..)| name.clone()));
             let mut details: Vec<_> =
@@ -90,12 +92,12 @@ pub(super) fn removed(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             let others: Vec<_> =
                 dead.iter().filter(|(_, seed, _)| seed.is_none()).map(|&(name, ..)| name).collect();
             let replaceable = if has_majority { voting.as_str() } else { "" };
-            (summary, details, steps_for_several(first, &others, replaceable))
+            Words { summary, details, next: steps_for_several(first, &others, replaceable) }
         }
     };
-    grouping.add(words, |it| match it.kind.as_str() {
-        "member_missing" => it.about.len() == 1,
-        "seed_missing" => dead.iter().any(|(_, seed, _)| concerns_seed(it, *seed)),
+    grouping.add(words, |it| match it.code {
+        Code::MemberMissing => it.member().is_some(),
+        Code::SeedMissing => dead.iter().any(|(_, seed, _)| concerns_seed(it, *seed)),
         _ => false,
     });
 }
@@ -123,21 +125,21 @@ fn steps_for_several(first: &str, others: &[&String], voters: &str) -> String {
 
 /// A voter has left, or this member has not seen it fail, as when the cluster has started again since.
 pub(super) fn vacant(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
-    for problem in grouping.find(&["seed_missing"]) {
-        let is_vacant = |it: &&Seed| it.member.is_none() && problem.concerns(&it.name);
+    for problem in grouping.find(&[Code::SeedMissing]) {
+        let is_vacant = |it: &&Seed| it.member.is_none() && problem.concerns_seed(&it.name);
         let Some(seed) = facts.seeds.seeds.iter().find(is_vacant) else { continue };
         if let Some(words) = left(facts, seed) {
             grouping.add(words, |it| it == problem);
             continue;
         }
-        let (mut summary, mut details, next) = problem.words();
+        let Words { mut summary, mut details, next } = Words::of(problem);
         if let Some(name) = facts.voter_at(seed) {
             details.push(std::mem::replace(&mut summary, format!("{name} has not come back.")));
         }
         if !is_running(seed) {
             details.push(IF_IT_RUNS.into());
         }
-        grouping.add((summary, details, next), |it| it == problem);
+        grouping.add(Words { summary, details, next }, |it| it == problem);
     }
 }
 
@@ -154,22 +156,22 @@ fn left(facts: &Facts<'_>, seed: &Seed) -> Option<Words> {
         details.push(format!("{name} is one of {} voters, so {}.", facts.view.quorum.seeds, margin(facts)));
     }
     details.push(IF_IT_RUNS.into());
-    Some((summary, details, "start it again; to retire it, see gms seeds set --help".into()))
+    Some(Words { summary, details, next: "start it again; to retire it, see gms seeds set --help".into() })
 }
 
 /// Replicas are too few because some can't join. Starting more of them would not help.
 pub(super) fn kept_out(grouping: &mut Grouping<'_>) {
-    if let [problem] = grouping.find(&["too_few_voters"])[..]
-        && let Some(place) = grouping.notes.iter().position(|it| it.kind == cluster::KEPT_OUT)
+    if let [problem] = grouping.find(&[Code::TooFewVoters])[..]
+        && let Some(place) = grouping.notes.iter().position(|it| it.code == Code::JoinerKeptOut)
     {
         let note = grouping.notes.remove(place);
-        grouping.add((note.what, vec![problem.what.clone()], note.next), |it| it == problem);
+        grouping.add(Words::of(&note).detail(&problem.what), |it| it == problem);
     }
 }
 
 /// A replica has failed, and no spare can take its vote.
 pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
-    let (Some(voters), [problem]) = (&facts.view.voters, &grouping.find(&["too_few_voters"])[..]) else {
+    let (Some(voters), [problem]) = (&facts.view.voters, &grouping.find(&[Code::TooFewVoters])[..]) else {
         return;
     };
     let failed = cluster::failed(facts.view, facts.history, facts.now_ms);
@@ -181,37 +183,40 @@ pub(super) fn unreplaced(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let Some(summary) = removal(facts, name) else { return };
     let (left, wanted) = (voters.members.len(), voters.wanted);
     let details = vec![format!("Only {left} of {wanted} voters are left, so {}.", margin(facts))];
-    grouping.add((summary, details, problem.next.clone()), |it| it == *problem);
-    grouping.notes.retain(|it| !it.is(&["member_missing"]));
+    grouping.add(Words { summary, details, next: problem.next.clone() }, |it| it == *problem);
+    grouping.notes.retain(|it| !it.is(&[Code::MemberMissing]));
 }
 
 /// This non-voter has dead links to others. It keeps suspecting them, and they don't answer its surveys.
 pub(super) fn separated(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let Some(me) = facts.member(&facts.view.me).filter(|it| it.seed.is_none()) else { return };
-    let links = grouping.find(&["link_broken"]).into_iter().filter(|it| it.concerns(&me.name));
+    let links = grouping.find(&[Code::LinkBroken]).into_iter().filter(|it| it.concerns(&me.name));
     let is_peer =
         |name: &&String| **name != me.name && facts.member(name).is_some_and(|it| it.seed.is_none());
-    let peers: Vec<String> = links.flat_map(|it| &it.about).filter(is_peer).cloned().collect();
-    let words = (
-        format!("The link is down between {} and {}.", me.name, some(peers.iter().cloned())),
-        vec!["The voters hear both ends, but followers at one end avoid the other.".into()],
-        format!(
+    let peers: Vec<String> =
+        links.filter_map(Warning::link).flat_map(|it| &it.ends).filter(is_peer).cloned().collect();
+    let words = Words {
+        summary: format!("The link is down between {} and {}.", me.name, some(peers.iter().cloned())),
+        details: vec!["The voters hear both ends, but followers at one end avoid the other.".into()],
+        next: format!(
             "unless you separate them on purpose, open port {} for UDP and TCP between them",
             port(&me.addr)
         ),
-    );
+    };
     grouping.add(words, |it| {
-        let is_symptom = it.is(&["member_silent", "member_suspected", "member_unreachable"])
-            || it.is(&["link_broken"]) && it.concerns(&me.name);
+        let is_symptom = it.is(&[Code::MemberSilent, Code::MemberSuspected, Code::MemberUnreachable])
+            || it.is(&[Code::LinkBroken]) && it.concerns(&me.name);
         is_symptom && peers.iter().any(|name| it.concerns(name))
     });
 }
 
 /// A member is being checked. Meanwhile its peers miss its heartbeats, and perhaps its vote.
 pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
-    let suspects = grouping.find(&["member_suspected"]);
-    let names: Vec<_> = suspects.iter().flat_map(|it| &it.about).collect();
-    let Some((mut summary, mut details, next)) = suspects.first().map(|it| it.words()) else { return };
+    let suspects = grouping.find(&[Code::MemberSuspected]);
+    let names: Vec<_> = suspects.iter().filter_map(|it| it.member()).collect();
+    let Some(Words { mut summary, mut details, next }) = suspects.first().map(|it| Words::of(it)) else {
+        return;
+    };
     if names.len() > 1 {
         let named = some(names.iter().copied().cloned());
         summary = format!("{} members may have failed, and are being checked: {named}.", names.len());
@@ -225,9 +230,9 @@ pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
             margin(facts)
         ));
     }
-    grouping.add((summary, details, next), |it| match it.kind.as_str() {
-        "member_suspected" | "link_broken" => names.iter().any(|name| it.concerns(name)),
-        "seed_missing" => seeds.iter().any(|seed| it.concerns(&seed.name)),
+    grouping.add(Words { summary, details, next }, |it| match it.code {
+        Code::MemberSuspected | Code::LinkBroken => names.iter().any(|name| it.concerns(name)),
+        Code::SeedMissing => seeds.iter().any(|seed| it.concerns_seed(&seed.name)),
         _ => false,
     });
 }
@@ -235,11 +240,11 @@ pub(super) fn suspected(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
 /// A host loses many packets, or hears nothing. It then also misses surveys, and its TCP connections stall.
 pub(super) fn gray(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let View { me, members, .. } = facts.view;
-    if let Some(host) = common_host(&grouping.find(&["packet_loss"])) {
+    if let Some(host) = common_host(&links(grouping, &[Code::PacketLoss])) {
         let mut measured = members.iter().filter(|it| host == me || it.name == *host);
         let loses_many = measured.any(|it| (cluster::BROKEN_LINK_LOSS..1.0).contains(&it.loss_in));
         let is_often_unheard =
-            grouping.find(&["link_broken", "member_unreachable"]).iter().any(|it| it.concerns(host));
+            grouping.find(&[Code::LinkBroken, Code::MemberUnreachable]).iter().any(|it| it.concerns(host));
         // Mild loss breaks no connection.
         if loses_many || is_often_unheard {
             add_gray(host, me, grouping);
@@ -251,42 +256,52 @@ pub(super) fn gray(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
 }
 
 fn add_gray(host: &String, me: &String, grouping: &mut Grouping<'_>) {
-    const SYMPTOMS: [&str; 5] =
-        ["packet_loss", "link_broken", "one_channel", "member_silent", "member_unreachable"];
+    const SYMPTOMS: [Code; 5] =
+        [Code::PacketLoss, Code::LinkBroken, Code::OneChannel, Code::MemberSilent, Code::MemberUnreachable];
     // A firewall for UDP causes loss, and not the reverse.
-    if grouping.find(&["one_channel"]).iter().any(|it| it.concerns(host) && it.concerns("UDP")) {
+    let lacks_udp = |it: &&Link| it.protocol == Some(Protocol::Udp) && it.ends.contains(host);
+    if links(grouping, &[Code::OneChannel]).iter().any(lacks_udp) {
         return;
     }
-    let peers = peers_of(host, &grouping.find(&["packet_loss", "link_broken"]));
+    let peers = peers_of(host, &links(grouping, &[Code::PacketLoss, Code::LinkBroken]));
     let is_loss_seen = !peers.is_empty();
     let mut words = loses_packets(host, &some(peers.into_iter()));
     // The packets of a deaf or stalling host all arrive, so only our link tests show its fault.
     if !is_loss_seen {
-        words.0 = format!("{host} misses too many tests from {me}: packet loss or overload.");
+        words.summary = format!("{host} misses too many tests from {me}: packet loss or overload.");
     }
     grouping.add(words, |it| {
-        let is_lost_reply = host == me && it.is(&["member_unreachable"]);
+        let is_lost_reply = host == me && it.is(&[Code::MemberUnreachable]);
         is_lost_reply || (it.is(&SYMPTOMS) && it.concerns(host))
     });
 }
 
 fn loses_packets(host: &str, peers: &str) -> Words {
-    (
+    Words::new(
         format!("{host} loses packets to or from {peers}."),
-        Vec::new(),
         format!("check the network and the load of {host}; gms doctor there tests its links"),
     )
 }
 
+/// Returns the links of the open problems with these codes.
+fn links<'a>(grouping: &Grouping<'a>, codes: &[Code]) -> Vec<&'a Link> {
+    grouping.find(codes).into_iter().filter_map(Warning::link).collect()
+}
+
+/// Whether a problem has this code, and concerns a link on which this protocol fails.
+fn fails(problem: &Warning, code: Code, protocol: Option<Protocol>) -> bool {
+    problem.code == code && problem.link().is_some_and(|it| it.protocol == protocol)
+}
+
 /// Returns the other ends of those `links` that end at `host`.
-fn peers_of(host: &String, links: &[&Warning]) -> BTreeSet<String> {
-    let own = links.iter().filter_map(|it| it.about.get(..2)).filter(|ends| ends.contains(host));
+fn peers_of(host: &String, links: &[&Link]) -> BTreeSet<String> {
+    let own = links.iter().map(|it| &it.ends).filter(|ends| ends.contains(host));
     own.flatten().filter(|end| *end != host).cloned().collect()
 }
 
 /// Returns the host with the most bad links, if it has at least two.
-fn common_host<'a>(links: &[&'a Warning]) -> Option<&'a String> {
-    let hosts: BTreeSet<_> = links.iter().flat_map(|it| it.about.iter().take(2)).collect();
+fn common_host<'a>(links: &[&'a Link]) -> Option<&'a String> {
+    let hosts: BTreeSet<_> = links.iter().flat_map(|it| &it.ends).collect();
     let count = |host: &String| peers_of(host, links).len();
     let worst = hosts.iter().copied().max_by_key(|host| count(host))?;
     let most = count(worst);
@@ -298,58 +313,55 @@ fn common_host<'a>(links: &[&'a Warning]) -> Option<&'a String> {
 /// Several links fail in the same way. The host that they share is the likely cause.
 pub(super) fn bad_links(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     for (code, protocol) in [
-        ("one_channel", Some("TCP")),
-        ("one_channel", Some("UDP")),
-        ("link_broken", None),
-        ("packet_loss", None),
+        (Code::OneChannel, Some(Protocol::Tcp)),
+        (Code::OneChannel, Some(Protocol::Udp)),
+        (Code::LinkBroken, None),
+        (Code::PacketLoss, None),
     ] {
-        // A link's problem names its two ends, and then any protocol.
-        let is_alike = |it: &Warning| {
-            it.kind == code && it.about.len() >= 2 && it.about.get(2).map(String::as_str) == protocol
-        };
-        let mut links = grouping.find(&[code]);
-        links.retain(|it| is_alike(it));
+        let mut links = links(grouping, &[code]);
+        links.retain(|it| it.protocol == protocol);
         let Some(host) = common_host(&links) else { continue };
         let Some(member) = facts.member(host) else { continue };
         let peers = some(peers_of(host, &links).into_iter());
         let words = match protocol {
-            Some(protocol) => (
-                format!("{protocol} does not work between {host} and {peers}."),
-                vec![NEEDS_BOTH.into()],
-                format!(
+            Some(protocol) => Words {
+                summary: format!("{protocol} does not work between {host} and {peers}."),
+                details: vec![NEEDS_BOTH.into()],
+                next: format!(
                     "open port {} for {protocol} on {host}, in both directions; gms doctor there tests it",
                     port(&member.addr)
                 ),
-            ),
+            },
             None => loses_packets(host, &peers),
         };
-        grouping.add(words, |it| is_alike(it) && it.concerns(host));
+        grouping.add(words, |it| fails(it, code, protocol) && it.concerns(host));
     }
 }
 
 /// One protocol fails on links that share no host, as when all have the same firewall.
 pub(super) fn closed_protocol(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
-    for protocol in ["TCP", "UDP"] {
-        let is_alike =
-            |it: &Warning| it.kind == "one_channel" && it.about.get(2).is_some_and(|it| it == protocol);
-        let links: Vec<_> = grouping.find(&["one_channel"]).into_iter().filter(|it| is_alike(it)).collect();
+    for protocol in Protocol::ALL {
+        let mut links = links(grouping, &[Code::OneChannel]);
+        links.retain(|it| it.protocol == Some(protocol));
         let [first, _, ..] = links[..] else { continue };
-        let Some(member) = facts.member(&first.about[0]) else { continue };
-        let hosts: BTreeSet<_> = links.iter().flat_map(|it| &it.about[..2]).cloned().collect();
+        let Some(member) = facts.member(&first.ends[0]) else { continue };
+        let hosts: BTreeSet<_> = links.iter().flat_map(|it| &it.ends).cloned().collect();
         let summary = format!("{protocol} does not work between {}.", some(hosts.into_iter()));
         let next = format!("open port {} for {protocol} on each; gms doctor tests it", port(&member.addr));
-        grouping.add((summary, vec![NEEDS_BOTH.into()], next), is_alike);
+        grouping.add(Words::new(summary, next).detail(NEEDS_BOTH), |it| {
+            fails(it, Code::OneChannel, Some(protocol))
+        });
     }
 }
 
 /// A member can't write its files. The others may also see that it lags.
 pub(super) fn bad_disks(grouping: &mut Grouping<'_>) {
-    const WRITES: [&str; 2] = ["seeds_not_stored", "memo_not_stored"];
+    const WRITES: [Code; 2] = [Code::SeedsNotStored, Code::MemoNotStored];
     for problem in grouping.find(&WRITES) {
-        let [host] = &problem.about[..] else { continue };
+        let Some(host) = problem.member() else { continue };
         let summary = format!("{host} can't write to its state directory, so a restart may lose its state.");
-        let words = (summary, vec![problem.what.clone()], format!("on {host}, {}", problem.next));
-        grouping.add(words, |it| (it.is(&WRITES) || it.is(&["seeds_lag"])) && it.about == problem.about);
+        let words = Words::new(summary, format!("on {host}, {}", problem.next)).detail(&problem.what);
+        grouping.add(words, |it| (it.is(&WRITES) || it.is(&[Code::SeedsLag])) && it.member() == Some(host));
     }
 }
 
@@ -381,7 +393,7 @@ fn margin(facts: &Facts<'_>) -> String {
 }
 
 fn concerns_seed(problem: &Warning, seed: Option<&Seed>) -> bool {
-    seed.is_some_and(|seed| problem.concerns(&seed.name))
+    seed.is_some_and(|seed| problem.concerns_seed(&seed.name))
 }
 
 /// Whether a process answers at a seed that is out of contact.

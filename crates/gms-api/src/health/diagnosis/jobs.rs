@@ -7,22 +7,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gms_core::roles::label;
 
-use super::{Facts, Grouping};
+use super::{Facts, Grouping, Words};
 use crate::health::{CORRECT_CRONTAB, NAMED_MAX};
 use crate::values::some;
+use crate::warning::{Code, Subject};
 use crate::{CRONTAB_PREFIX, JobState};
 
 /// The problems that follow when a job has no owner.
-const SYMPTOMS: [&str; 4] = ["job_ownerless", "job_starting", "run_overdue", "runs_missed"];
+const SYMPTOMS: [Code; 4] = [Code::JobOwnerless, Code::JobStarting, Code::RunOverdue, Code::RunsMissed];
 
 /// Jobs have no owner for the same reason.
 pub(super) fn ownerless(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for role in facts.roles.roles.iter().filter(|it| it.lock != Some(true)) {
         let Some(job) = &role.job else { continue };
-        let Some(problem) = job.problems.iter().find(|it| it.is(&SYMPTOMS[..2])) else { continue };
+        let Some(problem) = job.problems.iter().find(|it| it.is(&[Code::JobOwnerless, Code::JobStarting]))
+        else {
+            continue;
+        };
         let reason_and_step = match job.state {
-            JobState::Orphaned if problem.concerns(CRONTAB_PREFIX) => ("a crontab is wrong", CORRECT_CRONTAB),
+            JobState::Orphaned if problem.subject == Subject::Crontab => {
+                ("a crontab is wrong", CORRECT_CRONTAB)
+            }
             JobState::Orphaned => (
                 "no candidate is left",
                 "start gms cron (with the package: systemctl start gms-cron) or whatever ran them; or retire each with gms jobs forget",
@@ -40,7 +46,7 @@ pub(super) fn ownerless(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         let names: BTreeSet<_> =
             jobs.iter().map(|(name, ..)| name.clone()).filter(|it| !it.starts_with(CRONTAB_PREFIX)).collect();
         let (_, first, job) = &jobs[0];
-        let (mut summary, mut details, mut next) = first.words();
+        let Words { mut summary, mut details, mut next } = Words::of(first);
         if names.len() > 1 {
             summary =
                 format!("{} jobs don't run, because {reason}: {}.", names.len(), some(names.iter().cloned()));
@@ -54,18 +60,18 @@ pub(super) fn ownerless(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         }
         let all = jobs.iter().flat_map(|(.., job)| &job.problems);
         let symptoms: BTreeSet<_> = all.filter(|it| it.is(&SYMPTOMS)).map(|it| &it.what).collect();
-        grouping.add((summary, details, next), |it| symptoms.contains(&it.what));
+        grouping.add(Words { summary, details, next }, |it| symptoms.contains(&it.what));
     }
 }
 
 /// Several jobs have a problem that comes from an outage or from their host, rather than from each job.
 pub(super) fn alike(grouping: &mut Grouping<'_>) {
     for (code, what) in [
-        ("runs_missed", "have missed runs"),
-        ("schedule_gap", "may have missed runs"),
-        ("alarm_failing", "can't report their failures"),
-        ("turns_lapsing", "keep being stopped"),
-        ("candidate_unhealthy", "have a host whose health check fails"),
+        (Code::RunsMissed, "have missed runs"),
+        (Code::ScheduleGap, "may have missed runs"),
+        (Code::AlarmFailing, "can't report their failures"),
+        (Code::TurnsLapsing, "keep being stopped"),
+        (Code::CandidateUnhealthy, "have a host whose health check fails"),
     ] {
         let problems = grouping.find(&[code]);
         if problems.len() < 2 {
@@ -80,8 +86,8 @@ pub(super) fn alike(grouping: &mut Grouping<'_>) {
         if problems.iter().any(|it| !known.contains(it.next.as_str())) {
             next += "; gms status --verbose has the steps for the other jobs";
         }
-        let words = (format!("{} jobs {what}.", problems.len()), details, next);
-        grouping.add(words, |it| it.kind == code);
+        let words = Words { summary: format!("{} jobs {what}.", problems.len()), details, next };
+        grouping.add(words, |it| it.code == code);
     }
 }
 

@@ -7,12 +7,14 @@ use gms_core::event::Search;
 use gms_core::replicas::Wait;
 
 use super::majority::answer;
-use super::{Facts, Grouping, port};
+use super::{Facts, Grouping, Words, port};
 use crate::health::cluster::{self, open_port};
+use crate::warning::Code;
 use crate::{AnswerKind, Seed, State};
 
 /// The problems of a process outside its cluster.
-const SYMPTOMS: [&str; 5] = ["not_joined", "needs_bootstrap", "seed_missing", "seed_misfit", "modes_differ"];
+const SYMPTOMS: [Code; 5] =
+    [Code::NotJoined, Code::NeedsBootstrap, Code::SeedMissing, Code::SeedMisfit, Code::ModesDiffer];
 
 pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let Facts { view, replica, .. } = facts;
@@ -44,8 +46,8 @@ pub(super) fn not_joined(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let is_named = |seed: &Seed| matches!(&cause, JoinCause::Mismatch(at, _) if at.as_str() == seed.name);
     let missing = facts.seeds.seeds.iter().filter(|it| it.waits != Some(true) && !is_named(it));
     let details = if own.is_replica { Vec::new() } else { missing.map(|it| answer(facts, it)).collect() };
-    grouping
-        .add((format!("{} is in no cluster yet: {what}.", view.me), details, next), |it| it.is(&SYMPTOMS));
+    let summary = format!("{} is in no cluster yet: {what}.", view.me);
+    grouping.add(Words { summary, details, next }, |it| it.is(&SYMPTOMS));
 }
 
 /// Puts the steps that need no bootstrap before that advice.
@@ -53,7 +55,7 @@ fn waits_for_bootstrap(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let Facts { view, replica, .. } = facts;
     let why = replica.explain_wait(&view.own_settings());
     let (Some(why), Some(census), [problem]) =
-        (why, &replica.census, &grouping.find(&["needs_bootstrap"])[..])
+        (why, &replica.census, &grouping.find(&[Code::NeedsBootstrap])[..])
     else {
         return;
     };
@@ -68,7 +70,7 @@ fn waits_for_bootstrap(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         None => String::new(),
     };
     let next = first + &problem.next;
-    grouping.add((summary, vec![census.to_string()], next), |it| it == *problem);
+    grouping.add(Words::new(summary, next).detail(census.to_string()), |it| it == *problem);
 }
 
 /// A members-only replica on loopback could not join, and has started its own cluster instead.
@@ -80,10 +82,9 @@ pub(super) fn founded_on_loopback(facts: &Facts<'_>, grouping: &mut Grouping<'_>
         (false, true) => cluster::on_loopback("Another replica", other),
         _ => return,
     };
-    let apart = vec![String::from("So it has started a second cluster, which can't join the other.")];
+    let apart = "So it has started a second cluster, which can't join the other.";
     if facts.view.members_only {
-        grouping.add((format!("{what}."), apart, cluster::LEAVE_LOOPBACK.into()), |it| {
-            it.is(&["second_cluster"])
-        });
+        let words = Words::new(format!("{what}."), cluster::LEAVE_LOOPBACK).detail(apart);
+        grouping.add(words, |it| it.code == Code::SecondCluster);
     }
 }

@@ -5,12 +5,13 @@
 
 use gms_core::diagnosis::CHANGE_VOTERS;
 
-use super::{Facts, Grouping};
+use super::{Facts, Grouping, Words};
 use crate::values::some;
+use crate::warning::Code;
 
 pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let mut founders =
-        Vec::from_iter(grouping.find(&["distant_join"]).iter().flat_map(|it| it.about.clone()));
+        Vec::from_iter(grouping.find(&[Code::DistantJoin]).iter().filter_map(|it| it.member().cloned()));
     if founders.is_empty() {
         return;
     }
@@ -23,7 +24,7 @@ pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         "A restart could run jobs twice, because --join on {} names other voters than the cluster has.",
         some(founders.into_iter())
     );
-    let effect = String::from("If those voters start while they are cut off, they found a second cluster.");
+    let effect = "If those voters start while they are cut off, they found a second cluster.";
     let voters = Vec::from_iter(facts.seeds.seeds.iter().map(|seed| seed.name.as_str())).join(",");
     let order = if outdated.len() > 1 { ", one at a time," } else { "" };
     // So few voters found no cluster unless they confirm their number.
@@ -34,5 +35,6 @@ pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         "restart {}{order} with `--join {voters}`{confirmation}; {CHANGE_VOTERS}",
         some(outdated.into_iter())
     );
-    grouping.add((summary, vec![effect], next), |it| it.is(&["distant_join", "outdated_seeds"]));
+    grouping
+        .add(Words::new(summary, next).detail(effect), |it| it.is(&[Code::DistantJoin, Code::OutdatedSeeds]));
 }

@@ -17,6 +17,7 @@ use gms_core::replicas::{ReplicaSetup, Wait, bootstrap_advice};
 use super::{Facts, Grouping, Words, hosts, port};
 use crate::health::{cluster, replicas};
 use crate::values::some;
+use crate::warning::{Code, Subject};
 use crate::{AnswerKind, Member, Seed, State, Warning};
 
 /// Up to this size, every member sends heartbeats to every other.
@@ -37,7 +38,7 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         return;
     }
     let has_view = matches!(view.state, State::Member | State::Isolated);
-    if !has_view || grouping.find(&["no_majority"]).is_empty() || other_settings(facts, grouping) {
+    if !has_view || grouping.find(&[Code::NoMajority]).is_empty() || other_settings(facts, grouping) {
         return;
     }
     let down: Vec<_> = facts.seeds.seeds.iter().filter(|seed| is_down(facts, seed)).collect();
@@ -56,20 +57,20 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
     let is_named =
         |it: &Warning| down.iter().filter_map(|seed| facts.voter_at(seed)).any(|name| it.concerns(name));
     let words = cut_off.or_else(|| votes_lost(facts, &down, grouping));
-    grouping.add(words.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.kind.as_str() {
-        "no_majority" | "needs_bootstrap" | "seed_missing" => true,
+    grouping.add(words.unwrap_or_else(|| voters_down(facts, &down)), |it| match it.code {
+        Code::NoMajority | Code::NeedsBootstrap | Code::SeedMissing => true,
         // Members without a majority suspect each other, although they hear each other.
-        "member_suspected" => {
+        Code::MemberSuspected => {
             let is_heard =
-                !it.about.iter().filter_map(|name| facts.member(name)).any(|it| is_silent(facts, it));
+                !it.member().and_then(|name| facts.member(name)).is_some_and(|it| is_silent(facts, it));
             !blames_voters || is_named(it) || is_heard
         }
-        "member_missing" => blames_voters && is_named(it),
+        Code::MemberMissing => blames_voters && is_named(it),
         _ => false,
     });
 }
 
-/// Returns the summary, details and next step if this host seems to be the one that is cut off.
+/// Words the cause if this host seems to be the one that is cut off.
 fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     let Facts { view, seeds, replica, .. } = facts;
     // In a large cluster, a member that sends no heartbeats here shows no silence.
@@ -104,32 +105,36 @@ fn cut_off(facts: &Facts<'_>) -> Option<Words> {
     } else {
         "other member"
     };
-    Some((
-        format!("{} has heard no {whom} for {silence}.", view.me),
-        vec![format!(
+    Some(Words {
+        summary: format!("{} has heard no {whom} for {silence}.", view.me),
+        details: vec![format!(
             "This host is probably cut off, unless all others are down. Its member list may be outdated{jobs}."
         )],
-        format!("check its network, and port {port} for UDP and TCP; gms doctor tests both"),
-    ))
+        next: format!("check its network, and port {port} for UDP and TCP; gms doctor tests both"),
+    })
 }
 
-/// Returns the summary, details and next step if replicas have restarted without their votes, so that
+/// Words the cause if replicas have restarted without their votes, so that
 /// the other missing voters can't make a majority either.
 fn votes_lost(facts: &Facts<'_>, down: &[&Seed], grouping: &Grouping<'_>) -> Option<Words> {
     let (quorum, lost) = (&facts.view.quorum, down.iter().filter(|it| has_lost_vote(facts, it)).count());
     let vacant = down.iter().filter(|it| it.member.is_none()).count();
     if lost == 0
         || lost + vacant + quorum.needed <= quorum.seeds
-        || grouping.find(&["needs_bootstrap"]).is_empty()
+        || grouping.find(&[Code::NeedsBootstrap]).is_empty()
     {
         return None;
     }
     let may_vote = ReplicaSetup::voters_of(&facts.status.me) != Some(0);
-    Some((
-        format!("{lost} of {} voters restarted without their state, so {}.", quorum.seeds, effect(facts)),
-        down.iter().map(|seed| evidence(facts, seed)).collect(),
-        bootstrap_advice(may_vote, facts.replica.has_silent()),
-    ))
+    Some(Words {
+        summary: format!(
+            "{lost} of {} voters restarted without their state, so {}.",
+            quorum.seeds,
+            effect(facts)
+        ),
+        details: down.iter().map(|seed| evidence(facts, seed)).collect(),
+        next: bootstrap_advice(may_vote, facts.replica.has_silent()),
+    })
 }
 
 /// Whether a new replica answers at the address of a voter that is down.
@@ -145,7 +150,7 @@ const fn effect(facts: &Facts<'_>) -> &'static str {
     if facts.roles.roles.is_empty() { "the member list can't change" } else { "no job can run" }
 }
 
-/// Returns the summary, details and next step that blame the voters in `down`.
+/// Blames the voters in `down`.
 fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
     let (view, all) = (facts.view, facts.view.quorum.seeds);
     let who = match down.len() {
@@ -185,7 +190,8 @@ fn voters_down(facts: &Facts<'_>, down: &[&Seed]) -> Words {
         }
         None => format!("{verb} {which}; after a permanent loss, give the same address to a new host"),
     };
-    (format!("{who} {state}, so {effect}."), down.iter().map(|seed| evidence(facts, seed)).collect(), next)
+    let details = down.iter().map(|seed| evidence(facts, seed)).collect();
+    Words { summary: format!("{who} {state}, so {effect}."), details, next }
 }
 
 /// One line on a missing voter.
@@ -271,11 +277,12 @@ fn other_settings(facts: &Facts<'_>, grouping: &mut Grouping<'_>) -> bool {
     let alike: Vec<_> = misfits.iter().filter(|(_, it)| it == first).map(|(name, _)| name.clone()).collect();
     let advice = first.advice_on(at, &own);
     let more = (alike.len() > 1).then(|| format!("The same holds for {}.", some(alike[1..].iter().cloned())));
-    let words = (format!("{} is shut out: {}.", view.me, advice.what), Vec::from_iter(more), advice.next);
-    grouping.add(words, |it| {
-        let is_alike =
-            it.is(&["seed_misfit"]) && (it.about.is_empty() || alike.iter().any(|name| it.concerns(name)));
-        is_alike || it.is(&["no_majority", "member_suspected"])
+    let summary = format!("{} is shut out: {}.", view.me, advice.what);
+    let words = Words { summary, details: Vec::from_iter(more), next: advice.next };
+    grouping.add(words, |it| match (it.code, &it.subject) {
+        (Code::SeedMisfit, Subject::Seed(seed)) => alike.contains(seed),
+        (Code::SeedMisfit | Code::NoMajority | Code::MemberSuspected, _) => true,
+        _ => false,
     });
     true
 }
