@@ -178,6 +178,14 @@ groups:
           summary: "{{ $labels.service }} serves nowhere in cluster {{ $labels.cluster }}"
           description: Its health check fails. Run `gms status`, which names the hosts.
 
+      - alert: GmsServiceMissing
+        expr: max by (cluster, service) (gms_service_missing) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.service }} is missing from cluster {{ $labels.cluster }}"
+          description: Its last instance went without a drain. Run `gms status`, which says how.
+
       - alert: GmsNotServing
         # A member that is cut off has old results.
         expr: >

@@ -434,6 +434,22 @@ tests:
               summary: flaps keeps going out of service in cluster orders
               description: Run `gms why flaps`, which lists each absence and its cause.
 
+  - name: a service that stays away is missing, and one that restarts is not
+    interval: 1m
+    input_series:
+      - { series: 'gms_service_missing{cluster="orders",member="a",service="web"}', values: 0 1x4 0x4 }
+      - { series: 'gms_service_missing{cluster="orders",member="a",service="redis"}', values: 0x10 }
+      - { series: 'gms_service_serving{cluster="orders",member="a",service="redis"}', values: 1 0 1x8 }
+    alert_rule_test:
+      - alertname: GmsServiceMissing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { cluster: orders, service: web, severity: critical }
+            exp_annotations:
+              summary: web is missing from cluster orders
+              description: Its last instance went without a drain. Run `gms status`, which says how.
+      - { alertname: GmsServiceMissing, eval_time: 8m, exp_alerts: [] }
+
   - name: alerts name the service that is down or fails somewhere, but none that is drained
     interval: 1m
     input_series:

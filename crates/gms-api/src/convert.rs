@@ -5,6 +5,7 @@
 
 mod authorities;
 mod candidates;
+mod catalog;
 mod certificates;
 mod damping;
 mod default_dir;
@@ -22,8 +23,10 @@ mod survey;
 pub use crate::event::sentence::doubt;
 pub use crate::health::cluster::MISSED_FOR;
 pub use crate::health::services::OPEN_THE_PORT;
+pub use crate::health::vacancies::{Vacancies, Vacancy};
 pub use crate::values::whole_millis;
 pub use candidates::{read_entry, read_report};
+pub use catalog::{Catalog, Farewell};
 pub use certificates::certificates;
 pub use damping::{damped, explain_damping};
 pub use events::{add_drains, brief_view, event, event_kind, lagged, retagged, seed_replies, stamp, started};

@@ -8,6 +8,7 @@ pub(crate) mod flapping;
 pub(crate) mod replicas;
 pub(crate) mod services;
 pub(crate) mod timeout;
+pub(crate) mod vacancies;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,7 @@ use crate::{CRONTAB_PREFIX, History, Quorum, Roles, Seeds, State, View, Voters, 
 use diagnosis::Diagnosis;
 use services::ServiceCount;
 use timeout::TimeoutAdvice;
+use vacancies::Vacancies;
 
 /// Jobs that one problem names.
 pub(crate) const NAMED_MAX: usize = 5;
@@ -140,6 +142,7 @@ impl Health {
         seeds: &Seeds,
         roles: &Roles,
         history: &History,
+        vacancies: &Vacancies,
         now_ms: u64,
     ) -> Self {
         let (mut problems, mut notes) = (Vec::new(), view.notes.clone());
@@ -153,15 +156,12 @@ impl Health {
             Some(_) if is_stuck => {}
             Some(voters) => problems.extend(replicas::missing_voters(view, voters, seeds)),
         }
-        let services = services::count(if is_stuck { &[] } else { &view.members });
+        let mut services = services::count(if is_stuck { &[] } else { &view.members });
         if !is_new {
             problems.extend(job_problems(roles));
-            problems.extend(services::problems(&view.members, &services));
-            // The problem says it all.
-            notes.retain(|it| match &it.subject {
-                Subject::Service(name) => !services.get(name).is_some_and(ServiceCount::is_down),
-                _ => true,
-            });
+        }
+        if !is_new && !is_stuck {
+            judge_services(view, vacancies, now_ms, &mut services, &mut problems, &mut notes);
         }
         cluster::missing_members(view, history, now_ms, &mut problems);
         problems.extend(flapping::problems(view, history, now_ms));
@@ -206,6 +206,26 @@ impl Health {
             unknown: Unknown::default(),
         }
     }
+}
+
+/// Adds the problems and notes of services, in a cluster that works.
+fn judge_services(
+    view: &View,
+    vacancies: &Vacancies,
+    now_ms: u64,
+    counts: &mut BTreeMap<String, ServiceCount>,
+    problems: &mut Vec<Warning>,
+    notes: &mut Vec<Warning>,
+) {
+    problems.extend(services::problems(&view.members, counts));
+    // The problem says it all.
+    notes.retain(|it| match &it.subject {
+        Subject::Service(name) => !counts.get(name).is_some_and(ServiceCount::is_down),
+        _ => true,
+    });
+    let vacant = vacancies::judge(view, vacancies, counts, now_ms);
+    problems.extend(vacant.problems);
+    notes.splice(..0, vacant.notes);
 }
 
 fn is_job(role: &&crate::Role) -> bool {

@@ -101,7 +101,7 @@ pub fn verdict(view: &crate::View, seeds: &Seeds, roles: &Roles, history: &Histo
     status.seeds = seeds.seeds.iter().filter_map(row).collect();
     // A member on loopback gets advice of its own.
     status.me.endpoint = Endpoint::single(([192, 0, 2, 1], 7790).into());
-    Health::undiagnosed(view, seeds, roles, history, now_ms).diagnosed(&Facts {
+    Health::undiagnosed(view, seeds, roles, history, &BTreeMap::new(), now_ms).diagnosed(&Facts {
         view,
         seeds,
         roles,

@@ -27,6 +27,9 @@ pub struct MemberAccepted {
     /// For the removal of a member that has failed before: the members that could not be told.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untold: Option<Vec<String>>,
+    /// True if a removal has given up a missing service of that name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub was_service: Option<bool>,
     /// For a drain or its end: what is drained on this member now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drains: Option<Drains>,

@@ -21,7 +21,7 @@ mod turnover;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use gms_api::convert::{MISSED_FOR, Removals};
+use gms_api::convert::{Catalog, MISSED_FOR, Removals};
 use gms_api::{Event, EventKind as Kind, History, JobChange, PastCommand, PastView};
 use gms_core::event::ViewChange;
 use serde::{Deserialize, Serialize};
@@ -286,9 +286,16 @@ impl Archive {
             me,
             unix_seconds(),
         );
+        self.with_services(|catalog, now_ms| catalog.follow(change, now_ms));
         for (old, new) in replaced {
             self.give_up(&old, me, "gms", format!("gms gave up {old}, because {new} has its seat"));
         }
+    }
+
+    /// Lets `act` read or change the catalog of services. It also gets the Unix time in milliseconds.
+    pub(crate) fn with_services<T>(&self, act: impl FnOnce(&mut Catalog, u64) -> T) -> T {
+        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        memory.roster.with_services(|catalog| act(catalog, gms_core::clock::unix_us() / 1000))
     }
 
     /// The members that have not come back after a recent outage.

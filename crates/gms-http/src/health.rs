@@ -17,6 +17,7 @@ impl App {
     pub(crate) async fn local_state(&self) -> Result<LocalState, Problem> {
         let mut local = self.present_state().await?;
         local.lost = self.archive.lost();
+        local.vacancies = self.archive.with_services(|catalog, _| catalog.vacancies().clone());
         local.last_voters = self.archive.last_voters();
         local.left_voters = self.archive.left_voters();
         let is_missing = |name: &&String| local.view.members.iter().all(|it| it.name != **name);
@@ -116,8 +117,8 @@ pub fn metrics(stats: &Stats, status: &Status, health: &Health, certificate_expi
     all
 }
 
-/// An alert needs both counts to tell a service that is down from one that is drained everywhere.
-fn service_metrics(status: &Status, health: &Health) -> [Metric; 2] {
+/// An alert needs all three to tell a service that is down from one that is drained everywhere.
+fn service_metrics(status: &Status, health: &Health) -> [Metric; 3] {
     // To limit the time series of a large cluster, only its voters name every service.
     let is_voter = status.view.as_ref().is_some_and(|view| view.is_voter(&status.me.id));
     let services = (status.members.len() <= CONTACTS_VIEW_MAX || is_voter).then_some(&health.services);
@@ -129,5 +130,8 @@ fn service_metrics(status: &Status, health: &Health) -> [Metric; 2] {
     [
         gauge("gms_service_serving", "Members on which the service serves.", |it| it.serving),
         gauge("gms_service_failing", "Members on which its check fails outside a drain.", |it| it.failing),
+        gauge("gms_service_missing", "1 if its last instance went without a drain, and stays away.", |it| {
+            it.missing.into()
+        }),
     ]
 }

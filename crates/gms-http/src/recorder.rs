@@ -223,6 +223,7 @@ impl Recorder {
         let work = async move {
             tokio::spawn(answer);
             tokio::spawn(self.runs().compare_owners());
+            tokio::spawn(self.runs().learn_vacancies(self.gms.watch_view()));
             while let Some(stamped) = tokio::select! {
                 biased;
                 next = events.next_stamped() => next,

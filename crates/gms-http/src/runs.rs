@@ -13,6 +13,7 @@ mod register;
 mod removals;
 mod store;
 mod unfinished;
+mod vacancies;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
@@ -20,7 +21,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use axum::http::StatusCode;
-use gms_api::convert::SMALL_CLUSTER;
+use gms_api::convert::{Farewell, SMALL_CLUSTER, Vacancies};
 use gms_api::{OutputRequest, PastRun, RunOutput, Runs};
 use gms_core::member::{Member, MemberId};
 use gms_core::roles::label;
@@ -65,6 +66,12 @@ pub(crate) enum Question {
     Removed {
         member: String,
         at: String,
+    },
+    /// Which services the member knows to have lost their last instance. The one that asks tells its own first.
+    Vacancies {
+        vacancies: Vacancies,
+        /// Set if the one that asks is about to go.
+        farewell: Option<Farewell>,
     },
     Runs {
         role: String,
@@ -219,6 +226,9 @@ impl RunKeeper {
                     }
                     Ok(Question::Removed { member, at }) => {
                         serde_json::to_vec(&removals::hear(&archive, &member, &at))
+                    }
+                    Ok(Question::Vacancies { vacancies, farewell }) => {
+                        serde_json::to_vec(&vacancies::hear(&archive, question.from, &vacancies, farewell))
                     }
                     // A later release asks for something else.
                     Err(_) => continue,

@@ -203,7 +203,7 @@ alarm in gms status.";
 #[derive(Args, Clone, Debug)]
 #[command(after_help = REMOVE_EXAMPLES)]
 pub(crate) struct RemoveArgs {
-    /// Name, id or address of the member
+    /// Name, id or address of the member, or the name of a missing service
     #[arg(value_name = "MEMBER")]
     pub(crate) member: String,
     /// Reason to record, and to tell the member

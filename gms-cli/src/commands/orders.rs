@@ -59,10 +59,16 @@ pub(crate) fn check(args: &CheckArgs) -> Result<Code, Failure> {
     Ok(if verdict == Verdict::Alive { Code::Success } else { Code::Fault })
 }
 
-/// `gms remove`: removes a member without a check.
+/// `gms remove`: removes a member without a check, or gives up a failed member or a missing service.
 pub(crate) fn remove(args: &RemoveArgs) -> Result<Code, Failure> {
     let answer = remote::writer(&args.at, &args.secret)?
         .ask(async |client| client.remove(&args.member, &args.reason).await)?;
+    if answer.was_service == Some(true) {
+        output::one_line(&format!("gms status no longer misses the service {}", args.member))?;
+        if answer.untold.is_none() {
+            return Ok(Code::Success);
+        }
+    }
     // `untold` is set if the member had already failed. It lists the peers that did not confirm forgetting it.
     if let Some(untold) = answer.untold {
         output::one_line(&format!("{} had failed, and gms status no longer misses it", args.member))?;

@@ -35,6 +35,7 @@ mod jobs;
 mod journal;
 mod keys;
 mod lead;
+mod missing_services;
 mod named_services;
 mod operate;
 mod outages;

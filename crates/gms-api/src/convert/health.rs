@@ -23,6 +23,7 @@ use crate::health::diagnosis::Facts;
 use crate::health::flapping;
 use crate::health::replicas::explain_wait;
 use crate::health::services::stopped_without;
+use crate::health::vacancies::Vacancies;
 use crate::warning::Code;
 use crate::{
     CRONTAB_PREFIX, Grade, Health, History, Member, MemberStatus, Outage, State, TimeoutAdvice, View, Warning,
@@ -47,6 +48,8 @@ pub struct LocalState {
     pub last_voters: BTreeMap<String, String>,
     /// The voters that have left as planned, by seed, each with the Unix time in milliseconds.
     pub left_voters: BTreeMap<String, (String, u64)>,
+    /// The services that have lost their last instance.
+    pub vacancies: Vacancies,
     /// Why it was last refused, while it waits to join.
     pub refusal: Option<JoinRefusal>,
     /// The fingerprints of its cluster keys. It sends with the first.
@@ -73,6 +76,7 @@ impl LocalState {
             lost: Vec::new(),
             last_voters: BTreeMap::new(),
             left_voters: BTreeMap::new(),
+            vacancies: Vacancies::new(),
             refusal: None,
             keys: Vec::new(),
             delays: None,
@@ -162,7 +166,7 @@ impl LocalState {
         let (view, seeds, roles, now_ms) = (&view, &seeds(&self.status), &roles, self.now_ms);
         let Self { history, replica, .. } = self;
         let last_voters = &found.last_voters.into_iter().chain(self.last_voters.clone()).collect();
-        let mut health = Health::undiagnosed(view, seeds, roles, history, now_ms);
+        let mut health = Health::undiagnosed(view, seeds, roles, history, &self.vacancies, now_ms);
         if health.health == Grade::NoMajority && view.voters.is_some() {
             explain_wait(&self.status.me, view, seeds, replica, &mut health.problems);
         }
@@ -286,6 +290,7 @@ impl LocalState {
             unheard,
             separated: if is_seed { Vec::new() } else { self.silent_non_voters() },
             problems,
+            vacancies: self.vacancies.clone(),
             keys: self.keys.clone(),
             authorities: self.authorities.clone(),
             delays: self.delays,
@@ -298,7 +303,7 @@ impl LocalState {
 pub fn health(status: &Status, warnings: &[event::Warning], now_ms: u64) -> Health {
     let view = view(status.view.as_deref().map_or_default(|view| view.cluster_name()), status, warnings);
     let roles = owners_by(status, &Failover::of(status, warnings), now_ms);
-    Health::undiagnosed(&view, &seeds(status), &roles, &History::default(), now_ms)
+    Health::undiagnosed(&view, &seeds(status), &roles, &History::default(), &Vacancies::new(), now_ms)
 }
 
 /// What would stop without `host`, if the cluster knows it. Unlike [`LocalState::outage`], it needs no survey.

@@ -21,7 +21,7 @@ pub const fn seeds_step(done: bool, detail: String) -> SeedsStep {
 
 /// A change to `member` has begun.
 pub fn member_accepted(member: String) -> MemberAccepted {
-    MemberAccepted { accepted: true, member, untold: None, drains: None }
+    MemberAccepted { accepted: true, member, untold: None, was_service: None, drains: None }
 }
 
 /// `member` has these drains after an order.

@@ -19,8 +19,9 @@ use gms_core::roles::Failover;
 use serde::{Deserialize, Serialize};
 
 use super::authorities::{self, Authorities};
-use super::default_dir;
+use super::{catalog, default_dir};
 use crate::health::cluster::check_ports;
+use crate::health::vacancies::Vacancies;
 use crate::values::some;
 use crate::warning::{Code, Subject};
 use crate::{State, Warning};
@@ -50,6 +51,9 @@ pub(super) struct Report {
     /// Who last voted at each vacant seed. A member that has restarted since may not know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) last_voters: BTreeMap<String, String>,
+    /// The services that it knows to have lost their last instance.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) vacancies: Vacancies,
     /// The fingerprints of its cluster keys. It sends with the first.
     pub(super) keys: Vec<String>,
     /// Missing without certificates.
@@ -78,6 +82,9 @@ pub struct Survey {
     by: String,
     /// By member id, so that a restarted member does not inherit a reply.
     replies: BTreeMap<String, Reply>,
+    /// The best of all reports' vacancies, which mostly repeat each other.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    vacancies: Vacancies,
 }
 
 impl Survey {
@@ -94,13 +101,25 @@ impl Survey {
         // A new connection in each direction takes up to five round trips in all.
         let time = |row: &MemberRow| REPLY_MAX + (row.rtt.unwrap_or(longest) * 5).min(REPLY_MAX * 3);
         let asked = asked.take(ASKED_MAX).map(|row| (row.member.id, time(row))).collect();
-        (Self { by: status.me.name.clone(), replies: BTreeMap::new() }, asked)
+        (Self { by: status.me.name.clone(), ..Self::default() }, asked)
     }
 
     /// Records a member's reply, or with `None` its silence.
     pub fn add(&mut self, member: MemberId, reply: Option<&[u8]>) {
         let read = |bytes| serde_json::from_slice(bytes).map_or(Reply::Unchecked, Reply::Report);
-        self.replies.insert(member.to_string(), reply.map_or(Reply::Silent, read));
+        let mut reply = reply.map_or(Reply::Silent, read);
+        if let Reply::Report(report) = &mut reply {
+            for (name, vacancy) in std::mem::take(&mut report.vacancies) {
+                catalog::offer(&mut self.vacancies, &name, vacancy);
+            }
+            catalog::trim(&mut self.vacancies);
+        }
+        self.replies.insert(member.to_string(), reply);
+    }
+
+    /// Returns the services that the others know to have lost their last instance.
+    pub const fn vacancies(&self) -> &Vacancies {
+        &self.vacancies
     }
 
     /// Whether no member was asked.

@@ -263,7 +263,8 @@ fn out_of_service(health: &Health, members: &[Member]) -> Option<String> {
         count => Some(format!("{count} of {all} members are draining")),
     };
     let services = services::partly_out(members, &health.services);
-    let phrases: Vec<String> = failing.into_iter().chain(draining).chain(services).collect();
+    let vacant = services::without_members(&health.services);
+    let phrases: Vec<String> = vacant.into_iter().chain(failing).chain(draining).chain(services).collect();
     (!phrases.is_empty()).then(|| phrases.join(", and "))
 }
 

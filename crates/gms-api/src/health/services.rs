@@ -33,6 +33,9 @@ pub struct ServiceCount {
     pub serving: usize,
     /// Those where its check fails outside a drain.
     pub failing: usize,
+    /// True if its last instance went without a drain, and has stayed away.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missing: bool,
 }
 
 impl ServiceCount {
@@ -56,7 +59,7 @@ pub(super) fn count(members: &[Member]) -> BTreeMap<String, ServiceCount> {
 /// Returns a line such as `redis 0 of 5, web 5 of 5`. The worst come first, so a cut hides only the others.
 pub(super) fn summary(counts: &BTreeMap<String, ServiceCount>) -> Option<String> {
     let mut all = Vec::from_iter(counts);
-    all.sort_by_key(|(_, it)| (!it.is_down(), it.serving == it.members));
+    all.sort_by_key(|(_, it)| (!it.is_down() && !it.missing, it.serving > 0 && it.serving == it.members));
     let named = all.iter().take(SUMMARY_MAX);
     let phrases = Vec::from_iter(named.map(|(name, it)| format!("{name} {} of {}", it.serving, it.members)));
     let line = phrases.join(", ");
@@ -141,6 +144,12 @@ pub(super) fn partly_out(members: &[Member], counts: &BTreeMap<String, ServiceCo
         return Some(format!("{name} serves on {} of {} members", count.serving, count.members));
     }
     Some(format!("{} are out of service on some members", some(out.into_keys().cloned())))
+}
+
+/// Returns a phrase on the services that have lost all their members, and may yet come back.
+pub(super) fn without_members(counts: &BTreeMap<String, ServiceCount>) -> Option<String> {
+    let names = some(counts.iter().filter(|(_, it)| it.members == 0).map(|(name, _)| name.clone()));
+    (!names.is_empty()).then(|| format!("no member has {names} now"))
 }
 
 /// Names the services that serve on exactly one member.

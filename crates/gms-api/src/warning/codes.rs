@@ -121,6 +121,7 @@ codes! {
         SeedsLag = "seeds_lag", Cluster;
         SeedsNotStored = "seeds_not_stored", Reported;
         ServiceDown = "service_down", Cluster;
+        ServiceMissing = "service_missing", Cluster;
         SharedSeat = "shared_seat", Reported;
         SharedSeedName = "shared_seed_name", Reported;
         SimilarRoles = "similar_roles", Cluster;

@@ -66,7 +66,14 @@ pub(crate) enum Age {
 }
 
 impl App {
+    /// Returns the others' reports, and learns from them which services are missing.
     pub(crate) async fn survey(self: &Arc<Self>, age: Age) -> Result<Arc<Survey>, Problem> {
+        let survey = self.find_survey(age).await?;
+        self.archive.with_services(|catalog, now_ms| catalog.hear(survey.vacancies(), now_ms));
+        Ok(survey)
+    }
+
+    async fn find_survey(self: &Arc<Self>, age: Age) -> Result<Arc<Survey>, Problem> {
         let status = self.status().await?;
         if age != Age::New && status.members.len() > SMALL_CLUSTER && !status.is_stale() {
             if let Some(collector) = Survey::collector(&status)

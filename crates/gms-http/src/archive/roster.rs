@@ -7,6 +7,8 @@
 //! The hard case is a power cut of all hosts, after which no process remembers the old cluster. So
 //! seeds keep the names in a file. A seed that stops as planned clears them, because it can't know
 //! who leaves afterwards. For the same reason, only a new cluster's founders trust their file.
+//!
+//! The same file keeps the catalog of services.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +16,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use gms_api::convert::MISSED_FOR;
+use gms_api::convert::{Catalog, MISSED_FOR};
 use gms_core::event::ViewChange;
 use gms_core::seeds::Mode;
 use gms_core::view::View;
@@ -35,6 +37,8 @@ pub(super) struct Roster {
     pub(super) seats: BTreeMap<String, String>,
     /// The lost members, each with the Unix time in seconds at which its absence was noticed.
     pub(super) lost: BTreeMap<String, u64>,
+    #[serde(skip_serializing_if = "Catalog::is_empty")]
+    services: Catalog,
     /// The voters that this process has seen leave, by vacant seat, each with the Unix time in milliseconds.
     #[serde(skip)]
     pub(super) left: BTreeMap<String, (String, u64)>,
@@ -82,7 +86,11 @@ impl Roster {
         // saves a disk sync at each join.
         if view.seeds().mode() != Mode::Fixed {
             let had_names = self.workers.len() + self.seats.len() + self.lost.len() > 0;
-            *self = Self { file: self.file.take(), ..Self::default() };
+            *self = Self {
+                file: self.file.take(),
+                services: std::mem::take(&mut self.services),
+                ..Self::default()
+            };
             if had_names {
                 self.store();
             }
@@ -154,6 +162,16 @@ impl Roster {
         if self.lost.remove(name).is_some() {
             self.store();
         }
+    }
+
+    /// Lets `act` read or change the catalog of services, and stores any change.
+    pub(super) fn with_services<T>(&mut self, act: impl FnOnce(&mut Catalog) -> T) -> T {
+        let result = act(&mut self.services);
+        // Replicas have no view here, and keep no file.
+        if self.services.take_change() && self.view.is_some() {
+            self.store();
+        }
+        result
     }
 
     /// Notes that this member stops as planned.

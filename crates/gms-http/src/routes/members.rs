@@ -81,11 +81,15 @@ pub(super) async fn remove(call: Call<ReasonRequest>) -> Result<MemberAccepted, 
     }
     let status = call.app.status().await?;
     let name = name_for(&call.app, &status, &call.name)?;
-    let has_failed = || call.app.archive.has_failed(&name);
-    if find(&status, &name).is_err() && (has_failed() || call.app.archive.lost().contains(&name)) {
+    let has_failed = || call.app.archive.has_failed(&name) || call.app.archive.lost().contains(&name);
+    let mut answer = convert::member_accepted(name.clone());
+    // A missing service goes before a running member of its name, because status advises this command for it.
+    answer.was_service = call.app.runs.give_up_service(&name).await.then_some(true);
+    if find(&status, &name).is_err() && has_failed() {
         // The member is gone already. Recording this command makes status stop reporting it as missing.
-        let mut answer = convert::member_accepted(name.clone());
         answer.untold = Some(call.app.runs.tell_removal(&status, &name).await);
+    }
+    if answer.was_service.is_some() || answer.untold.is_some() {
         return Ok(answer);
     }
     let (id, name) = other_member(&call.app, &name, "remove").await?;

@@ -25,6 +25,7 @@ pub(super) async fn config(Call { app, .. }: Call) -> Result<Config, Problem> {
 
 /// Answers when the member has left.
 pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
+    call.app.runs.announce_leave().await;
     match call.app.control.leave().await {
         StopReason::Left => Ok(convert::left()),
         StopReason::LeaveTimedOut => Err(Problem::new(

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use gms_core::event::StopReason;
 use gms_core::{Builder, Gms, Timestamp, clock};
-use gms_http::daemon::{LineSink, Recorder, Serving};
+use gms_http::daemon::{LineSink, Recorder, RunKeeper, Serving};
 use gms_net::accounts::{Accounts, Operators};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
@@ -247,9 +247,8 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         service::report_to_sentinel(gms.clone(), hang_timeout);
     }
     let recorder = Recorder::new(&gms, &options);
-    tokio::spawn(recorder.runs().answer(&gms));
-    tokio::spawn(recorder.runs().compare_owners());
     let keeper = recorder.runs();
+    talk_to_peers(&gms, &keeper);
     let started =
         recorder.started(started_at, http.as_ref().map(|port| port.addr), args.outside.socket.as_deref());
     let config = http::config(&args, bind, &gms.me());
@@ -274,9 +273,9 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
         log_how_to_grow(&args, &gms).await;
     }
     let job = job.map(|job| job.holding(sockets));
-    let lead = job.map(|job| Lead::start(&gms, keeper, job)).transpose()?.flatten();
+    let lead = job.map(|job| Lead::start(&gms, keeper.clone(), job)).transpose()?.flatten();
     let lead = lead.map(|lead| Arc::new(Mutex::new(lead)));
-    let ended = follow(&gms, pump.with_source(events), &printer, &mut signals, lead.as_ref()).await;
+    let ended = follow(&gms, &keeper, pump.with_source(events), &printer, &mut signals, lead.as_ref()).await;
     drop(socket_keeper);
     checks.stop().await;
     // Joining a thread blocks; nothing else runs here any more.
@@ -295,6 +294,13 @@ async fn run(args: RunArgs, job: Option<Job>, mut signals: Signals, hangup: Sign
             "ended at once at the second signal: the others find this member gone or silent",
         )),
     }
+}
+
+/// Starts the tasks that answer the other members, and compare notes with them.
+fn talk_to_peers(gms: &Gms, keeper: &RunKeeper) {
+    tokio::spawn(keeper.answer(gms));
+    tokio::spawn(keeper.clone().compare_owners());
+    tokio::spawn(keeper.clone().learn_vacancies(gms.watch_view()));
 }
 
 /// Tells a member without `--join` how to get others. If it waits for them, it would say so only after a while.
@@ -346,6 +352,7 @@ fn catch(kind: SignalKind) -> Result<Signal, Failure> {
 /// Passes events on until the member stopped; `None` when a second signal ended it.
 async fn follow(
     gms: &Gms,
+    keeper: &RunKeeper,
     feed: Pumped,
     printer: &Arc<Printer<Pumped>>,
     signals: &mut Signals,
@@ -361,6 +368,7 @@ async fn follow(
                 match leaving.signalled(clock::now()) {
                     SignalAction::Leave => {
                         tracing::info!("leaving; another signal, 1 s from now or later, quits at once");
+                        keeper.announce_stop();
                         let (gms, lead) = (gms.clone(), lead.cloned());
                         tokio::spawn(async move {
                             if let Some(lead) = lead {
