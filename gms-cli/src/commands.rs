@@ -6,6 +6,7 @@ pub(crate) mod config;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod keys;
+mod last_host;
 mod logs;
 pub(crate) mod manual;
 pub(crate) mod members;

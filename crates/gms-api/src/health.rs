@@ -5,6 +5,7 @@
 pub(crate) mod cluster;
 pub(crate) mod diagnosis;
 pub(crate) mod flapping;
+pub(crate) mod outages;
 pub(crate) mod replicas;
 pub(crate) mod services;
 pub(crate) mod timeout;
@@ -225,7 +226,7 @@ fn judge_services(
     });
     let vacant = vacancies::judge(view, vacancies, counts, now_ms);
     problems.extend(vacant.problems);
-    notes.splice(..0, vacant.notes);
+    notes.splice(..0, vacant.notes.into_iter().chain(outages::drains(&view.members, counts)));
 }
 
 fn is_job(role: &&crate::Role) -> bool {

@@ -42,6 +42,7 @@ pub(crate) fn command(args: &DrainWaitArgs) -> Result<Code, Failure> {
         }
         None => format!("{name} drains, so it gets no requests or new work"),
     };
+    super::last_host::warn(&member, service.as_deref());
     output::one_line(&format!("{effect}{}", end_of_drain(service.as_deref(), drains))).map(|()| Code::Success)
 }
 

@@ -54,6 +54,7 @@ mod seeds;
 #[cfg(target_os = "linux")]
 mod sentinel;
 mod service;
+mod service_outages;
 mod services_shown;
 mod set_seeds;
 mod shared_folder;

@@ -158,6 +158,7 @@ codes! {
         SchedulesInMemory = "schedules_in_memory", Cluster;
         SchedulesResumed = "schedules_resumed", Own;
         SeedsShareHost = "seeds_share_host", Cluster;
+        ServiceDrained = "service_drained", Cluster;
         ServiceFailing = "service_failing", Cluster;
         StateNotKept = "state_not_kept", Cluster;
         TimeoutTight = "timeout_tight", Cluster;

@@ -63,7 +63,9 @@ impl Subject {
                 Self::link(one, other, rest.first().and_then(|word| Protocol::read(word)))
             }
             (Code::SeedMissing | Code::SeedMisfit, [seed]) => Self::Seed(seed.clone()),
-            (Code::ServiceFailing | Code::ServiceMissing, [service]) => Self::Service(service.clone()),
+            (Code::ServiceDrained | Code::ServiceFailing | Code::ServiceMissing, [service]) => {
+                Self::Service(service.clone())
+            }
             (Code::AuthorityExpiring, [authority]) => Self::Authority(authority.clone()),
             (Code::JobOwnerless, [word]) if word == CRONTAB_PREFIX => Self::Crontab,
             (_, names) => Self::members(names),
