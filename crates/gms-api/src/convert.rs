@@ -29,7 +29,10 @@ pub use candidates::{read_entry, read_report};
 pub use catalog::{Catalog, Farewell};
 pub use certificates::certificates;
 pub use damping::{damped, explain_damping};
-pub use events::{add_drains, brief_view, event, event_kind, lagged, retagged, seed_replies, stamp, started};
+pub use events::{
+    add_departed_services, add_drains, brief_view, event, event_kind, lagged, retagged, seed_replies, stamp,
+    started,
+};
 pub use gms_core::member::HEALTH_TAG;
 pub use health::{LocalState, PRIORITY_LOWERED, health, outage};
 pub use jobs::{RUNS_AS, job_changes, missed_times, open_run, owners, role, roles, roles_where};

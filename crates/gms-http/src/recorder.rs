@@ -126,9 +126,11 @@ impl Recorder {
             EventKind::ViewInstalled { changes, .. } => {
                 if let Core::ViewInstalled(change) = &stamped.event {
                     let before = self.view.replace(Arc::clone(&change.view));
-                    if let Some(former) = self.former_view.take() {
-                        changes.gone.retain(|name| !has_followed(name, &former, &change.view));
+                    let former = self.former_view.take();
+                    if let Some(former) = &former {
+                        changes.gone.retain(|name| !has_followed(name, former, &change.view));
                     }
+                    convert::add_departed_services(changes, before.as_deref().or(former.as_deref()));
                     changes.retagged = convert::retagged(before.as_deref(), &change.view);
                     convert::add_drains(changes, before.as_deref(), &change.view);
                     changes.jobs =

@@ -18,6 +18,7 @@ mod rights;
 mod roles;
 mod runs;
 mod seeds;
+mod service_story;
 mod stop;
 mod table;
 mod tags;

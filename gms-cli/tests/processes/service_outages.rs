@@ -32,3 +32,40 @@ fn the_last_drain_says_so_and_status_has_the_way_back() {
         "db is drained on a, and serves nowhere.\n  → to let it serve again, run gms undrain there",
     );
 }
+
+#[test]
+fn the_story_of_a_service_has_those_of_its_hosts() {
+    let dir = tempfile::tempdir().unwrap();
+    let (addr, state) = (free_addr(), dir.file("state"));
+    let start = || Member::start_at("a", &addr, &[], &["--state-dir", &state]);
+    let mut a = start();
+    let b = host(&dir, "b", Some(&a), "web");
+    let c = host(&dir, "c", Some(&a), "web search");
+    wait_one_view([&a, &b, &c].into_iter());
+    expect(&a.http, "why web", 0, "web serves on b, c.");
+
+    drop(c);
+    let said = expect(&a.http, "why web", 0, "web serves on b. Its host c failed ");
+    assert_has(&said, &["c failed, and took web with it", "gms why c has more"]);
+    let said = expect(&a.http, "why search", 0, "search serves nowhere: its last host, c, failed ");
+    assert_has(&said, &["Next: start or reconnect c;"]);
+    says(&mut ask(&b, "drain"), 0, "");
+    expect(&a.http, "why web", 0, "b went out of service");
+
+    drop(b);
+    a.end_by(Signal::TERM);
+    let a = start();
+    expect(&a.http, "why web", 0, "c failed, and took web with it");
+    let _c = host(&dir, "c", Some(&a), "web search");
+    assert_has(&expect(&a.http, "why search", 0, "c joined again"), &["search serves on c."]);
+}
+
+#[test]
+fn a_job_or_a_member_hides_no_service_of_its_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = host(&dir, "db", None, "web db");
+    let _b = crate::jobs::host("b", &db);
+    expect(&db.http, "why web", 0, "b runs web. A service has this name too. web serves on db.");
+    expect(&db.http, "why db", 0, "A service has this name too. db serves on db.");
+    expect(&db.http, "why web --json", 0, r#""role":"web""#);
+}

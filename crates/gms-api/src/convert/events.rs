@@ -1,5 +1,6 @@
 //! Converts the core's events into those of the API, with members' names in place of their ids.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -11,7 +12,7 @@ use gms_core::event::{
     SeedAnswer, StopReason, Subject, ViewChange,
 };
 use gms_core::evidence::{self, Verdict};
-use gms_core::followers::{new_check_result, new_drain, service_news};
+use gms_core::followers::{new_check_result, new_drain, service_news, services_of};
 use gms_core::member::{Member, RESULT_TAGS, failure_cause, is_services_tag};
 use gms_core::view::View;
 
@@ -196,6 +197,7 @@ fn changes(change: &ViewChange, removals: Vec<Removal>) -> Changes {
         retagged: Vec::new(),
         drained: Vec::new(),
         undrained: Vec::new(),
+        departed_services: BTreeMap::new(),
     }
 }
 
@@ -239,6 +241,18 @@ pub fn add_drains(changes: &mut Changes, before: Option<&View>, view: &View) {
             Some(true) => changes.drained.push(new.name.clone()),
             Some(false) => changes.undrained.push(new.name.clone()),
             None => {}
+        }
+    }
+}
+
+/// Adds the services that the departed members had in the view `before`.
+pub fn add_departed_services(changes: &mut Changes, before: Option<&View>) {
+    let departed = BTreeSet::from_iter(changes.departed().cloned());
+    let Some(before) = before.filter(|_| !departed.is_empty()) else { return };
+    for member in before.records().filter(|it| departed.contains(&it.name)) {
+        let services = Vec::from_iter(services_of(member).into_iter().map(|(name, _)| name));
+        if !services.is_empty() {
+            changes.departed_services.insert(member.name.clone(), services);
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Groups of fields that several events share.
 
+use std::collections::BTreeMap;
+
 use gms_core::followers::{ServiceNews, check_result, drain_change};
 use gms_core::member::{SERVICE_TAG, is_services_tag};
 use serde::{Deserialize, Serialize};
@@ -76,6 +78,9 @@ pub struct Changes {
     /// Members that ended their drain. Traces lack it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undrained: Vec<String>,
+    /// The services of the members that went, by member. Traces lack it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub departed_services: BTreeMap<String, Vec<String>>,
 }
 
 impl Changes {
@@ -125,6 +130,18 @@ impl Changes {
     /// Returns the members that went, for whatever reason.
     pub fn departed(&self) -> impl Iterator<Item = &String> {
         [&self.left, &self.crashed, &self.expelled, &self.gone].into_iter().flatten()
+    }
+
+    /// Says how a member went, in the words after its name.
+    #[doc(hidden)]
+    pub fn departure(&self, member: &str) -> Option<&'static str> {
+        let ways = [
+            (&self.crashed, "failed"),
+            (&self.left, "left"),
+            (&self.expelled, "was removed by an operator"),
+            (&self.gone, "went missing"),
+        ];
+        ways.into_iter().find(|(names, _)| names.iter().any(|it| it == member)).map(|(_, words)| words)
     }
 
     /// Returns the evidence against a member that crashed.

@@ -1,14 +1,16 @@
 //! Says what keeps the instances of a service out, beside their checks: drains, lost hosts and a lost majority.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gms_text::argument;
+use jiff::Timestamp;
 
 use super::NAMED_MAX;
+use super::cluster::MISSED_FOR;
 use super::services::ServiceCount;
 use crate::values::some;
 use crate::warning::{Code, Subject};
-use crate::{Member, Service, Warning};
+use crate::{History, Member, Service, Warning};
 
 /// Returns a note on each service that has a drain of its own, or serves nowhere because its hosts drain.
 pub(super) fn drains(members: &[Member], counts: &BTreeMap<String, ServiceCount>) -> Vec<Warning> {
@@ -38,4 +40,43 @@ pub(super) fn drains(members: &[Member], counts: &BTreeMap<String, ServiceCount>
     let mut drained = Vec::from_iter(drained);
     drained.sort_by_key(|(name, _)| is_served(name));
     drained.into_iter().filter_map(note).take(NAMED_MAX).collect()
+}
+
+/// A member that has gone with a service, and is not back.
+#[derive(Debug)]
+pub struct LostHost<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// How and when it went, such as `h4 failed 3 min ago`.
+    pub phrase: String,
+    /// Whether it neither left nor was told to.
+    pub has_failed: bool,
+}
+
+/// Returns the hosts that each service has lost within the last hour, the latest first.
+pub fn lost_hosts<'a>(
+    members: &[Member],
+    history: &'a History,
+    now_ms: u64,
+) -> BTreeMap<&'a str, Vec<LostHost<'a>>> {
+    let mut settled = BTreeSet::from_iter(members.iter().map(|it| it.name.as_str()));
+    let mut lost = BTreeMap::<_, Vec<_>>::new();
+    for past in history.views.iter().rev() {
+        let Ok(at) = past.at.parse::<Timestamp>() else { continue };
+        let (changes, ago_ms) = (&past.changes, now_ms.saturating_add_signed(-at.as_millisecond()));
+        // With `gms remove`, an operator has given the member up.
+        let removals = past.commands.iter().filter(|it| it.command == "remove");
+        settled.extend(removals.filter_map(|it| it.member.as_deref()));
+        for (name, services) in &changes.departed_services {
+            let is_news = ago_ms / 1000 < MISSED_FOR && !settled.contains(name.as_str());
+            let Some(how) = changes.departure(name).filter(|_| is_news) else { continue };
+            let has_failed = changes.crashed.contains(name) || changes.gone.contains(name);
+            for service in services {
+                let phrase = format!("{name} {how} {} ago", gms_text::age(ago_ms));
+                lost.entry(service.as_str()).or_default().push(LostHost { name, phrase, has_failed });
+            }
+        }
+        settled.extend(changes.joined.iter().chain(changes.departed()).map(String::as_str));
+    }
+    lost
 }

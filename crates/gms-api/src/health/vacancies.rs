@@ -58,6 +58,11 @@ impl Vacancy {
         matches!(self.ending, Ending::Unseen | Ending::Failed | Ending::Stopped | Ending::Dropped)
     }
 
+    /// Returns the member that had the last instance.
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
     /// Says what has happened to the service `name`, and what to do.
     pub fn explain(&self, name: &str, view: &View, now_ms: u64) -> Warning {
         let (host, ago) = (&self.host, gms_text::age(now_ms.saturating_sub(self.at_ms)));

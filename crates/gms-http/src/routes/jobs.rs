@@ -64,6 +64,9 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<JobStory, Proble
     story.advice.extend(last_loss(&past));
     story.story = past.iter().map(line).collect();
     super::commands::tell(&app.archive, &mut story.story, |it| it.role.as_ref() == Some(&name));
+    if let Some(service) = super::service_story::tell(&app, &status, &name).await? {
+        super::service_story::add_to(service, &mut story.summary, &mut story.story, &mut story.advice);
+    }
     (story.role, story.asked, story.since) = (name, me.clone(), app.archive.views(0).since);
     Ok(story)
 }

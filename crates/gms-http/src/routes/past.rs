@@ -3,7 +3,6 @@
 use std::net::{IpAddr, SocketAddr};
 
 use gms_api::convert::{damped, explain_damping, whole_millis};
-use gms_api::internal::whereabouts;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::NamedService;
 use gms_core::event::{MemberStatus, State, Status};
@@ -11,7 +10,7 @@ use gms_core::followers::Service;
 use gms_core::member::{SERVICE_TAG, named_services};
 
 use super::call::Call;
-use crate::app::App;
+use super::service_story;
 use crate::archive::{Archive, Now, explain};
 use crate::problem::Problem;
 
@@ -61,8 +60,12 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         // A lease outlasts the majority for a moment, but no check can remove a member then.
         is_cut_off: status.state == State::Isolated || waits_for.is_some(),
     };
+    let namesake = service_story::tell(&app, &status, &name).await?;
+    let is_job = status.view.as_ref().is_some_and(|view| view.is_job(&name));
     let Some(mut story) = explain(&app.archive, &name, now) else {
-        return service_story(&app, &name).await?.ok_or_else(|| never_seen(now.me, &name));
+        // `gms why` asks for the job next, whose story has the service's too.
+        let has_job = is_job || !app.archive.job(&name).is_empty();
+        return namesake.filter(|_| !has_job).ok_or_else(|| never_seen(now.me, &name));
     };
     if let Some(note) = explain_damping(damped(&status).filter(|it| it.name == name)) {
         story.summary += &format!(" {}", note.what);
@@ -73,11 +76,14 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         None => {}
     }
     super::commands::tell(&app.archive, &mut story.story, |it| it.member.as_ref() == Some(&name));
-    if status.view.as_ref().is_some_and(|view| view.is_job(&name)) {
+    if let Some(service) = namesake {
+        service_story::add_to(service, &mut story.summary, &mut story.story, &mut story.advice);
+    }
+    if is_job {
         story.advice.push("A job has this name too: add --role to see it.".into());
     }
     if name == now.me {
-        story.advice.extend(unwatched_ports(&app, None));
+        story.advice.extend(service_story::unwatched_ports(&app, None));
     }
     if !former.is_empty() {
         story.advice.push(format!("Other members had this address before: {former}."));
@@ -86,14 +92,6 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
         story.advice.push(format!("Only other members see when {name} is quiet: ask on another host."));
     }
     Ok(story)
-}
-
-/// Says which ports of this host can't be watched: that of one `service`, or all.
-fn unwatched_ports(app: &App, service: Option<&str>) -> Vec<String> {
-    let notes = app.extras.remarks.as_ref().map_or_default(|it| it.borrow().notes.clone());
-    let is_asked =
-        |note: &gms_api::Warning| service.is_none_or(|name| note.about.iter().any(|it| it == name));
-    notes.into_iter().filter(|it| it.kind == "port_not_watched" && is_asked(it)).map(|it| it.what).collect()
 }
 
 fn never_seen(me: &str, name: &str) -> Problem {
@@ -105,29 +103,6 @@ fn never_seen(me: &str, name: &str) -> Problem {
     Problem::not_found(format!(
         "{me} has never seen a member {name:?}: {step}, or ask on a host whose member has run for longer"
     ))
-}
-
-/// Returns the story of the service `name`, unless a job has that name. `gms why` asks for the job next.
-async fn service_story(app: &App, name: &str) -> Result<Option<Story>, Problem> {
-    let local = app.present_state().await?;
-    let is_job = local.status.view.as_ref().is_some_and(|view| view.is_job(name));
-    if is_job || !app.archive.job(name).is_empty() {
-        return Ok(None);
-    }
-    let Some(summary) = whereabouts(&local.view.members, name) else { return Ok(None) };
-    let me = local.view.me;
-    let mut story = Story::default();
-    story.member = name.into();
-    story.summary = summary;
-    if local.status.is_stale() {
-        story.summary +=
-            &format!(" That may be outdated, because {me} has no contact with a majority of the voters.");
-    }
-    story.advice.extend(unwatched_ports(app, Some(name)));
-    story.advice.push("gms why HOST has more about each host.".into());
-    (story.story, story.since) = app.archive.service_story(name);
-    story.asked = me;
-    Ok(Some(story))
 }
 
 /// Returns the members that an address stands for: the present one, and then former ones, the latest first.

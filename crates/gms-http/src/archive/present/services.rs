@@ -3,9 +3,10 @@
 //! The stored views already have each change of a named service. Each member's story keeps its latest ones, so they
 //! need no file of their own.
 
+use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
-use gms_api::{PastView, ServiceChange, ServiceChangeKind};
+use gms_api::{Absence, PastView, ServiceChange, ServiceChangeKind};
 use gms_core::followers::Service;
 use jiff::Timestamp;
 
@@ -48,18 +49,55 @@ fn line(member: &str, (at, change): &PastChange) -> Line {
 }
 
 impl Archive {
-    /// Returns the latest changes of one service on all members, oldest first, and when the memory begins.
-    pub(crate) fn service_story(&self, service: &str) -> (Vec<gms_api::StoryLine>, String) {
+    /// Returns the latest changes of one service and of its hosts. `hosts` are the members that have it now.
+    pub(crate) fn service_story(&self, service: &str, hosts: &[&str]) -> gms_api::Story {
         let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut lines = Vec::new();
+        let (mut lines, mut hosts) = (Vec::new(), BTreeSet::from_iter(hosts.iter().copied()));
         for (member, story) in &memory.members {
             let changes = story.services.iter().filter(|(_, it)| it.service == service);
             lines.extend(changes.map(|change| line(member, change)));
+            let moves = moves(story.changes.iter().map(|it| &it.brief), member, service);
+            if !moves.is_empty() {
+                hosts.insert(member);
+            }
+            lines.extend(moves);
         }
+        let isolations = memory.isolations();
+        let mut absences = Vec::from_iter(hosts.iter().flat_map(|it| memory.absences.of(it, &isolations)));
+        absences.retain(says_more_than_a_move);
+        absences.sort_by(|one, other| one.at.cmp(&other.at));
         lines.sort_by_key(|line| line.at);
-        let older = lines.len().saturating_sub(CHANGES_MAX);
-        (lines.into_iter().skip(older).map(Into::into).collect(), memory.since.clone())
+
+        let mut story = gms_api::Story::default();
+        story.member = service.into();
+        story.story = lines.drain(lines.len().saturating_sub(CHANGES_MAX)..).map(Into::into).collect();
+        story.absences = absences.split_off(absences.len().saturating_sub(CHANGES_MAX / 2));
+        story.since.clone_from(&memory.since);
+        story
     }
+}
+
+/// Tells when `member` went with `service`, and when it came back. The `views` are those in which it came or went.
+fn moves<'a>(views: impl Iterator<Item = &'a PastView>, member: &str, service: &str) -> Vec<Line> {
+    let (mut lines, mut is_away) = (Vec::new(), false);
+    for PastView { at, view, changes, .. } in views {
+        let Ok(at) = at.parse() else { continue };
+        let had_it =
+            changes.departed_services.get(member).is_some_and(|all| all.iter().any(|it| it == service));
+        if let Some(how) = changes.departure(member).filter(|_| had_it) {
+            lines.push(Line::new(at, format!("{member} {how}, and took {service} with it (view {view}).")));
+            is_away = true;
+        }
+        if is_away && changes.joined.iter().any(|it| it == member) {
+            lines.push(Line::new(at, format!("{member} joined again (view {view}).")));
+            is_away = false;
+        }
+    }
+    lines
+}
+
+fn says_more_than_a_move(absence: &Absence) -> bool {
+    absence.causes.iter().any(|it| ["quiet", "bad_link", "failing", "draining"].contains(&it.as_str()))
 }
 
 /// Says what a member serves, if nothing stands against the member itself.
