@@ -14,7 +14,7 @@ pub use crate::client::events::peek_events;
 pub use crate::client::requests::{peek_list, peek_view};
 pub use crate::event::sentence::{excluded, is_passing_refusal};
 pub use crate::health::cluster::recent_removals;
-pub use crate::health::outages::{LostHost, lost_hosts};
+pub use crate::health::outages::{FROZEN, LostHost, lost_hosts, own_checks};
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::health::services::whereabouts;
 pub use crate::members::{

@@ -110,6 +110,7 @@ pub fn verdict(view: &crate::View, seeds: &Seeds, roles: &Roles, history: &Histo
         peers: &PeerReport::default(),
         last_voters: &BTreeMap::new(),
         left_voters: &BTreeMap::new(),
+        failing_here: &[],
         status: &status,
         refusal: None,
         now_ms,

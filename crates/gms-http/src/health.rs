@@ -64,7 +64,13 @@ impl App {
                 seen.own.expires_at.duration_since(UNIX_EPOCH).ok().map(|end| end.as_secs());
             local.add_authorities(&seen);
         }
+        local.failing_here = self.failing_here();
         local
+    }
+
+    /// What fails its check on this host now. An embedded member does not know.
+    pub(crate) fn failing_here(&self) -> Vec<String> {
+        self.extras.remarks.as_ref().map_or_default(|it| it.borrow().failing.clone())
     }
 }
 

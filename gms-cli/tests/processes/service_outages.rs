@@ -69,3 +69,30 @@ fn a_job_or_a_member_hides_no_service_of_its_name() {
     expect(&db.http, "why db", 0, "A service has this name too. db serves on db.");
     expect(&db.http, "why web --json", 0, r#""role":"web""#);
 }
+
+#[test]
+fn a_survivor_without_a_majority_shows_its_own_checks() {
+    let mut cluster = Cluster::with_flags(3, "--config m{n}.toml");
+    for n in 0..3 {
+        let check = format!("health_cmd = 'test ! -e {}'", cluster.dir.file("down"));
+        cluster
+            .dir
+            .write(&format!("m{n}.toml"), format!("[service.web]\n{check}\nhealth_interval = '100ms'\n"));
+        let mut command = cluster.member(gms(&["run"]), n, "");
+        cluster.start(n, command.env("GMS_MEMBER_TIMEOUT", MEMBER_TIMEOUT));
+    }
+    let at = cluster[0].http.clone();
+    expect(&at, "status", 0, "web 3 of 3");
+    cluster.kill(&[1, 2]);
+    expect(&at, "status", 2, "No failed check or drain reaches a balancer meanwhile.");
+
+    cluster.dir.write("down", "");
+    let own = "On m0 itself, the health check of web fails now.";
+    expect(&at, "status", 2, own);
+    assert!(expect(&at, "why web", 0, own).starts_with(own));
+    expect(&at, "why m0", 0, own);
+    for line in ["drain web", "drain", "tag set a=b"] {
+        let said = expect(&at, line, 1, "would reach no balancer");
+        assert!(!said.contains("another member"), "{said}");
+    }
+}

@@ -50,6 +50,8 @@ pub struct LocalState {
     pub left_voters: BTreeMap<String, (String, u64)>,
     /// The services that have lost their last instance.
     pub vacancies: Vacancies,
+    /// What fails its check on this host now. Without a majority, the view has older results.
+    pub failing_here: Vec<String>,
     /// Why it was last refused, while it waits to join.
     pub refusal: Option<JoinRefusal>,
     /// The fingerprints of its cluster keys. It sends with the first.
@@ -77,6 +79,7 @@ impl LocalState {
             last_voters: BTreeMap::new(),
             left_voters: BTreeMap::new(),
             vacancies: Vacancies::new(),
+            failing_here: Vec::new(),
             refusal: None,
             keys: Vec::new(),
             delays: None,
@@ -190,6 +193,7 @@ impl LocalState {
             last_voters,
             left_voters: &self.left_voters,
             peers: &self.peers,
+            failing_here: &self.failing_here,
             status: &self.status,
             refusal: self.refusal.as_ref(),
             now_ms,

@@ -24,7 +24,7 @@ use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Health, NAMED_MAX, services};
+use super::{Grade, Health, NAMED_MAX, services};
 use crate::values::some;
 use crate::warning::Code;
 use crate::{Candidate, History, Member, Roles, Seed, Seeds, Service, View, Warning};
@@ -76,6 +76,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) last_voters: &'a BTreeMap<String, String>,
     /// The voters that have left as planned, by seed, each with the Unix time in milliseconds.
     pub(crate) left_voters: &'a BTreeMap<String, (String, u64)>,
+    /// What fails its check on this host now.
+    pub(crate) failing_here: &'a [String],
     pub(crate) status: &'a Status,
     /// Why the member was last refused, while it waits to join.
     pub(crate) refusal: Option<&'a JoinRefusal>,
@@ -110,7 +112,11 @@ impl Health {
         hosts::bad_disks(&mut grouping);
         jobs::ownerless(facts, &mut grouping);
         jobs::alike(&mut grouping);
-        Self { diagnosis: Some(grouping.finish(&self, facts)), ..self }
+        let mut diagnosis = grouping.finish(&self, facts);
+        if let Some(cause) = diagnosis.causes.first_mut().filter(|_| self.health == Grade::NoMajority) {
+            cause.details.extend(majority::effect_on_services(facts));
+        }
+        Self { diagnosis: Some(diagnosis), ..self }
     }
 }
 

@@ -80,3 +80,12 @@ pub fn lost_hosts<'a>(
     }
     lost
 }
+
+/// What the loss of the majority means for services.
+pub const FROZEN: &str = "No failed check or drain reaches a balancer meanwhile.";
+
+/// Names the checks of the member `me` that are `failing` now. Without a majority, no view shows that.
+pub fn own_checks(me: &str, failing: &[String]) -> Option<String> {
+    let names = some(failing.iter().cloned());
+    (!names.is_empty()).then(|| format!("On {me} itself, the health check of {names} fails now."))
+}

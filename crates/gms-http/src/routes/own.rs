@@ -40,7 +40,7 @@ pub(super) async fn leave(call: Call) -> Result<Left, Problem> {
 }
 
 pub(super) async fn drain(Call { app, .. }: Call, drains: bool) -> Result<MemberAccepted, Problem> {
-    let ordered = app.control.drain(None, drains).await?;
+    let ordered = app.control.drain(None, drains).await.map_err(refusal)?;
     Ok(convert::drain_accepted(app.status().await?.me.name, ordered))
 }
 
@@ -51,7 +51,7 @@ pub(super) async fn drain_service(
     let drained = app.control.drain(Some(name.clone()), drains).await;
     let me = app.status().await?.me;
     if drained != Err(CommandError::Record(ServiceFault::Unknown.into())) {
-        return Ok(convert::drain_accepted(me.name, drained?));
+        return Ok(convert::drain_accepted(me.name, drained.map_err(refusal)?));
     }
     if me.tag(SERVICE_TAG) == Some(&name) {
         return Err(Problem::conflict(format!(
@@ -68,4 +68,15 @@ pub(super) async fn limit_wire_version(call: Call<LimitRequest>) -> Result<Limit
     let limit = call.body(r#"send {"limit": NUMBER} or {"limit": null}"#)?.limit;
     call.app.control.limit_wire_version(limit.map(WireVersion)).await?;
     Ok(convert::limit_accepted(call.app.status().await?.me.name, limit))
+}
+
+/// The usual advice is to ask another member. Here that would drain or tag the wrong host.
+pub(super) fn refusal(error: CommandError) -> Problem {
+    if error != CommandError::NotNow {
+        return error.into();
+    }
+    Problem::conflict(
+        "this member is in no working cluster now, so the change would reach no balancer: follow gms status here, and \
+         try again; if it can't wait, change the balancer by hand",
+    )
 }

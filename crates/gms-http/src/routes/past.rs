@@ -3,14 +3,16 @@
 use std::net::{IpAddr, SocketAddr};
 
 use gms_api::convert::{damped, explain_damping, whole_millis};
+use gms_api::internal::own_checks;
 use gms_api::{History, HistoryQuery, Story};
 use gms_core::NamedService;
 use gms_core::event::{MemberStatus, State, Status};
-use gms_core::followers::Service;
-use gms_core::member::{SERVICE_TAG, named_services};
+use gms_core::followers::{Service, services_of};
+use gms_core::member::{Member, SERVICE_TAG, closed_port, named_services};
 
 use super::call::Call;
 use super::service_story;
+use crate::app::App;
 use crate::archive::{Archive, Now, explain};
 use crate::problem::Problem;
 
@@ -23,8 +25,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     let mut names = names_for(&name, &status, &app.archive)?.into_iter();
     let name = names.next().unwrap_or(name);
     let former = Vec::from_iter(names.take(NAMED_MAX)).join(", ");
-    let mut rows = status.members.iter();
-    let row = rows.find(|row| row.member.name == name || row.member.id.to_string() == name);
+    let row = status.members.iter().find(|row| row.member.name == name || row.member.id.to_string() == name);
     let name = row.map_or(name, |row| row.member.name.clone());
     let doubted = row.filter(|row| row.status != MemberStatus::Alive);
     let known = app.control.member_list();
@@ -39,9 +40,7 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
             |it: &NamedService| Service::as_heard(&it.entry(&row.member), known.quiet(), &shown.leaving);
         Vec::from_iter(named_services(&row.member.tags).iter().map(|it| (it.name().to_owned(), state(it))))
     });
-    let services = row.into_iter().flat_map(|row| gms_core::followers::services_of(&row.member));
-    let closed_ports =
-        Vec::from_iter(services.filter_map(|(name, it)| Some((name, gms_core::member::closed_port(&it)?))));
+    let closed_ports = row.map_or_default(|row| closed_ports(&row.member));
     let distrusted = status.members.iter().filter(|row| shown.distrusted.contains(&row.member.id));
     let peers = app.control.peer_report();
     let now = Now {
@@ -82,16 +81,30 @@ pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> 
     if is_job {
         story.advice.push("A job has this name too: add --role to see it.".into());
     }
-    if name == now.me {
-        story.advice.extend(service_story::unwatched_ports(&app, None));
-    }
     if !former.is_empty() {
         story.advice.push(format!("Other members had this address before: {former}."));
     }
-    if name == now.me && status.members.len() > 1 && !now.is_cut_off {
-        story.advice.push(format!("Only other members see when {name} is quiet: ask on another host."));
+    if name == now.me {
+        add_own(&app, &status, now, &mut story);
     }
     Ok(story)
+}
+
+/// Adds what the member that answers knows, or can't know, of itself.
+fn add_own(app: &App, status: &Status, now: Now<'_>, story: &mut Story) {
+    let me = now.me;
+    if let Some(checks) = own_checks(me, &app.failing_here()).filter(|_| status.is_stale()) {
+        story.summary += &format!(" {checks}");
+    }
+    story.advice.extend(service_story::unwatched_ports(app, None));
+    if status.members.len() > 1 && !now.is_cut_off {
+        story.advice.push(format!("Only other members see when {me} is quiet: ask on another host."));
+    }
+}
+
+/// Returns the services of `member` whose port is closed, each with the words for that.
+fn closed_ports(member: &Member) -> Vec<(String, String)> {
+    services_of(member).into_iter().filter_map(|(name, it)| Some((name, closed_port(&it)?))).collect()
 }
 
 fn never_seen(me: &str, name: &str) -> Problem {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use gms_api::convert::Vacancy;
-use gms_api::internal::{lost_hosts, some, whereabouts};
+use gms_api::internal::{FROZEN, lost_hosts, own_checks, some, whereabouts};
 use gms_api::{Story, StoryLine};
 use gms_core::event::Status;
 use gms_core::member::has_service;
@@ -54,9 +54,11 @@ pub(super) async fn tell(app: &Arc<App>, status: &Status, name: &str) -> Result<
         sentences.push(format!("{hosts} {}.", some(lost.into_iter().map(|it| it.phrase))));
     }
     if local.status.is_stale() {
-        sentences.push(format!(
-            "That may be outdated, because {me} has no contact with a majority of the voters."
-        ));
+        let doubt = format!("{me} has no contact with a majority of the voters. {FROZEN}");
+        let outdated = String::from("The rest may be outdated.");
+        let failing = local.failing_here.iter().filter(|it| *it == name).cloned();
+        let own = own_checks(me, &Vec::from_iter(failing));
+        sentences.splice(..0, own.into_iter().chain([doubt, outdated]));
     }
     story.summary = sentences.join(" ");
     story.advice.extend(unwatched_ports(app, Some(name)));

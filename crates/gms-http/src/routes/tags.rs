@@ -29,7 +29,7 @@ pub(super) async fn change(call: Call<TagsRequest>) -> Result<TagsAccepted, Prob
     let status = call.app.status().await?;
     // The member would keep the tags for later, but a script takes success to mean that others get them.
     if !matches!(status.state, State::Member | State::Resting) {
-        return Err(CommandError::NotNow.into());
+        return Err(super::own::refusal(CommandError::NotNow));
     }
     let set = Vec::from_iter(set);
     // No view may show the last change yet.

@@ -157,6 +157,7 @@ impl Publisher {
         match message {
             Message::Result { check, result } => {
                 self.running.iter_mut().filter(|it| it.number == check).for_each(|it| it.result = result);
+                self.show_failing();
             }
             Message::Unwatched { check, why } => self.note_unwatched(check, why),
             Message::Reload(services, reply) => drop(reply.send(self.reload(services).await)),
@@ -229,6 +230,7 @@ impl Publisher {
             |it: &mut Running| !plans.contains(&it.plan) || new.iter().any(|new| new.plan == it.plan);
         let old = Vec::from_iter(self.running.extract_if(.., is_old));
         self.running.extend(new);
+        self.show_failing();
         self.show_unwatched();
         for mut old in old {
             old.checker.stop().await;
@@ -282,6 +284,13 @@ impl Publisher {
         let Some(running) = self.running.iter_mut().find(|it| it.number == check) else { return };
         running.unwatched = why;
         self.show_unwatched();
+    }
+
+    /// Without a majority, no view shows the results.
+    fn show_failing(&self) {
+        let failing = self.running.iter().filter(|it| matches!(it.result, CheckResult::Failing(_)));
+        let names = failing.map(|it| it.plan.service.clone().unwrap_or_else(|| "the host".into()));
+        self.remarks.send_modify(|remarks| remarks.failing = names.collect());
     }
 
     fn show_unwatched(&self) {

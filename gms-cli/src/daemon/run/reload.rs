@@ -47,7 +47,7 @@ impl Files {
                 let services = services.clone();
                 remarks.send_modify(|it| it.is_reloading = true);
                 match off_the_runtime(move || files.reload(&services)).await {
-                    Some(new) => remarks.send_modify(|Remarks { warnings, notes, is_reloading }| {
+                    Some(new) => remarks.send_modify(|Remarks { warnings, notes, is_reloading, .. }| {
                         *is_reloading = false;
                         warnings.retain(|it| it.kind != "reload_refused");
                         warnings.extend(new.warnings);

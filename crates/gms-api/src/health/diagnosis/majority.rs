@@ -15,7 +15,7 @@ use gms_core::member::is_one_host;
 use gms_core::replicas::{ReplicaSetup, Wait, bootstrap_advice};
 
 use super::{Facts, Grouping, Words, hosts, port};
-use crate::health::{cluster, replicas};
+use crate::health::{cluster, outages, replicas};
 use crate::values::some;
 use crate::warning::{Code, Subject};
 use crate::{AnswerKind, Member, Seed, State, Warning};
@@ -68,6 +68,13 @@ pub(super) fn lost(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         Code::MemberMissing => blames_voters && is_named(it),
         _ => false,
     });
+}
+
+/// Returns the lines on services for a member without a majority, if there are any services.
+pub(super) fn effect_on_services(facts: &Facts<'_>) -> Vec<String> {
+    let has_services = facts.view.members.iter().any(|it| !it.services.is_empty());
+    let lines = [Some(outages::FROZEN.into()), outages::own_checks(&facts.view.me, facts.failing_here)];
+    lines.into_iter().flatten().filter(|_| has_services).collect()
 }
 
 /// Words the cause if this host seems to be the one that is cut off.
