@@ -227,13 +227,13 @@ pub(crate) enum StatusFilter {
     #[value(alias = "bad_link")]
     #[strum(serialize = "bad-link")]
     BadLink,
-    /// It hands its work over, after `gms drain`
+    /// It or one of its services is drained, after `gms drain`
     Draining,
     /// It is shutting down
     Leaving,
-    /// Its health check fails
+    /// Its health check fails, or that of a service
     Failing,
-    /// Its health check has no result yet
+    /// Such a check has no result yet
     Unchecked,
     /// Another member suspects it
     Suspect,

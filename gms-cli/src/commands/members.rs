@@ -12,9 +12,12 @@ use std::cell::RefCell;
 use std::io::IsTerminal as _;
 
 use gms_api::client::{Blocking, Client, Error, ErrorKind, MemberWatch};
-use gms_api::internal::{ChangeSignal, FORMING, current_list, explain_no_match, recent_removals};
-use gms_api::{Member, MemberList, View};
+use gms_api::internal::{
+    ChangeSignal, FORMING, current_list, explain_no_match, peek_view, recent_removals, some,
+};
+use gms_api::{Member, MemberList, Service, View};
 use gms_core::clock;
+use gms_core::member::{is_services_tag, service_in};
 
 use super::past::VIEWS;
 use super::view::explain_no_name;
@@ -47,6 +50,9 @@ pub(crate) fn command(args: &MembersArgs) -> Result<Code, Failure> {
         let list = member.ask(async |client| serving_list(client, args).await)?;
         if let Some(why) = &list.warning {
             output::complain(why);
+        }
+        if let Some(why) = idle_hosts(&member, args, &list.members) {
+            output::complain(&why);
         }
         return output::line(&show(list.members.as_slice(), json, table)).map(|()| Code::Success);
     }
@@ -94,6 +100,24 @@ fn no_match(args: &MembersArgs, all: &[Member]) -> Option<String> {
         return None;
     }
     explain_no_match(all, &args.tag).or_else(|| explain_no_name(&args.list, all))
+}
+
+/// Names the `listed` hosts that serve none of their services. A pool without a service's name knows only hosts.
+fn idle_hosts(member: &Blocking, args: &MembersArgs, listed: &[Member]) -> Option<String> {
+    if service_in(&args.tag).is_some() {
+        return None;
+    }
+    let is_idle = |it: &&Member| it.services.iter().all(|service| service.state != Service::Serving);
+    // A short form's state is its member's, which the list has obeyed.
+    let has_named = |it: &&Member| it.tags.keys().any(|key| is_services_tag(key));
+    let view = member.ask(peek_view).ok()?;
+    let all = view.members.iter().filter(has_named).filter(is_idle);
+    let idle = Vec::from_iter(all.filter(|it| listed.iter().any(|listed| listed.id == it.id)));
+    let example = gms_text::argument(&idle.first()?.services.first()?.name);
+    let names = some(idle.iter().map(|it| it.name.clone()));
+    Some(format!(
+        "no service serves on {names}: this lists hosts, and gms members --serving {example} a service"
+    ))
 }
 
 fn table(members: &[Member], paint: Paint) -> String {

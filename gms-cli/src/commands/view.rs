@@ -49,8 +49,11 @@ async fn cluster_view(client: &Client) -> Result<View, Error> {
 
 pub(super) fn is_selected(args: &Listing, member: &Member) -> bool {
     // `--status` matches the table's detailed status, and also the coarser one in JSON, which scripts rely on.
+    // The state of any service counts too.
     let has_status = |word: &str| {
-        word == member.status.as_str() || word == member_status(member) || word == status_cell(member)
+        let is_in_a_service = member.services.iter().any(|it| it.state.as_str() == word);
+        is_in_a_service
+            || [member.status.as_str(), member_status(member), &status_cell(member)].contains(&word)
     };
     args.status.map(variant_name).is_none_or(has_status)
         && args.name.as_ref().is_none_or(|name| name.is_match(&member.name))

@@ -180,7 +180,7 @@ pub(crate) fn member_tone(member: &Member) -> Tone {
     match member_status(member) {
         "suspect" => Tone::Bad,
         "quiet" | "failing" | "checking" => Tone::Warn,
-        _ if member.services.iter().any(|it| it.state == Service::Failing) => Tone::Warn,
+        _ if has_failing_service(member) => Tone::Warn,
         _ => Tone::Plain,
     }
 }
@@ -191,9 +191,18 @@ pub(crate) fn member_status(member: &Member) -> &str {
         MemberStatus::Alive if member.quiet == Some(true) => "quiet",
         MemberStatus::Alive if member.drains => "draining",
         MemberStatus::Alive if member.service == Some(Service::Failing) => "failing",
+        MemberStatus::Alive if has_failing_service(member) && !has_serving_service(member) => "failing",
         MemberStatus::Alive if member.service == Some(Service::Unchecked) => "unchecked",
         _ => member.status.as_str(),
     }
+}
+
+fn has_failing_service(member: &Member) -> bool {
+    member.services.iter().any(|it| it.state == Service::Failing)
+}
+
+fn has_serving_service(member: &Member) -> bool {
+    member.services.iter().any(|it| it.state == Service::Serving)
 }
 
 fn row(member: &Member, services: String, tags: String) -> [String; 12] {

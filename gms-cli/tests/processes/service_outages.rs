@@ -96,3 +96,33 @@ fn a_survivor_without_a_majority_shows_its_own_checks() {
         assert!(!said.contains("another member"), "{said}");
     }
 }
+
+#[test]
+fn the_filters_of_members_know_services() {
+    let a = Member::start("a", &[]);
+    let start = |name, web: &str| {
+        let web = format!("web.health_cmd = '{web}'");
+        Member::start_at(
+            name,
+            &free_addr(),
+            &[&a.addr],
+            &["--service", &web, "--service", "db.health_cmd = 'false'"],
+        )
+    };
+    let (_b, _c) = (start("b", "true"), start("c", "false"));
+    let rows = |line: &str| {
+        let table = streams(&mut ask(&a, line)).1;
+        let mut rows = Vec::from_iter(
+            table.lines().skip(1).map(|row| row.split_whitespace().take(2).collect::<String>()),
+        );
+        rows.sort();
+        rows
+    };
+    expect(&a.http, "why web", 0, "web serves on b. It is failing on c");
+    until(
+        "both have a failing service",
+        || rows("members --status failing"),
+        |it| it == &["balive", "cfailing"],
+    );
+    expect(&a.http, "members --serving", 0, "no service serves on c: this lists hosts");
+}

@@ -86,6 +86,7 @@ function takeView(next) {
   for (const member of view.members.filter(({ status }) => status === "alive")) {
     if (member.quiet) member.status = "quiet";
     else if (member.service !== "serving") member.status = member.service;
+    else if (hasService(member, "failing") && !hasService(member, "serving")) member.status = "failing";
   }
   if (view.stale) distrust(view.members.filter((member) => member.name !== view.me));
   // A joining member has no list, and a new cluster has half of one. The others may well be alive.
@@ -129,11 +130,15 @@ function statusText(member) {
 // Named services travel in reserved tags, and have their own column.
 const tagsOf = (member) => Object.entries(member.tags).filter(([key]) => !/^gms\.services(\.|$)/.test(key)).map((tag) => tag.join("="));
 const servicesOf = (member) => member.services ?? [];
+const hasService = (member, wanted) => servicesOf(member).some(({ state }) => state === wanted);
 const serviceText = ({ name, state }) => (state === "serving" ? name : `${name} (${state})`);
 const isTroubled = ({ state }) => ["failing", "quiet"].includes(state);
 const serviceMark = (service) => node("span", { class: `tag ${isTroubled(service) ? "doubt" : ""}`, title: service.addr }, serviceText(service));
 const needsAttention = (member) => member.status !== "alive" || servicesOf(member).some(isTroubled);
-const toneOf = (member) => ({ alive: "alive", unknown: "soft", unchecked: "soft", draining: "soft", leaving: "soft" })[member.status] ?? "doubt";
+function toneOf(member) {
+  if (member.status === "alive") return hasService(member, "failing") ? "doubt" : "alive";
+  return ["unknown", "unchecked", "draining", "leaving"].includes(member.status) ? "soft" : "doubt";
+}
 
 const adviceOf = ({ details, next }) => [...details, `Next: ${next}.`].join(" ");
 
@@ -228,7 +233,7 @@ function drawRing() {
     const tone = member.isGone ? "gone" : toneOf(member);
     const standsOut = tone === "doubt" || tone === "gone";
     const r = standsOut ? Math.max(usual, DOUBT_SIZE) : usual;
-    const title = `${member.name}: ${statusText(member)}`;
+    const title = `${member.name}: ${[statusText(member), ...servicesOf(member).filter(isTroubled).map(serviceText)].join(", ")}`;
     const group = node("svg:g", { class: `member ${tone} ${member.status} ${member.name === chosen ? "chosen" : ""}`, onclick: () => choose(member.name) },
       node("svg:title", {}, title), mark(member, x, y, r));
     if (member.role === "coordinator") group.append(node("svg:circle", { class: "office", cx: x, cy: y, r: r * 1.4 + 4 }));
