@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
+use gms_core::NamedService;
+use gms_core::member::ServiceFault;
 
 use super::values;
 
@@ -57,10 +59,15 @@ Examples:
   gms members
   gms members --at 10.0.0.1:7780 --watch
   gms members --status suspect --json
-  gms members --tag role=web --serving --watch -- ./update-balancer
+  gms members --serving web --watch -- ./update-balancer
 
 Exits with code 6 if the member you ask has no current list: it is joining,
 leaving or cut off from the majority. --watch keeps its last list meanwhile.";
+
+/// A program without its `--` must not pass for a service.
+fn service_name(text: &str) -> Result<String, ServiceFault> {
+    NamedService::new(text).check().map(|()| text.into())
+}
 
 /// Arguments of `gms members`.
 #[derive(Args, Clone, Debug)]
@@ -72,11 +79,16 @@ pub(crate) struct MembersArgs {
     /// The tags in those lists.
     #[arg(skip)]
     pub(crate) tag: Vec<(String, String)>,
-    /// Show only the members that should get requests now
+    /// Show only the members that should get requests now, for this service if you name one
     ///
     /// Leaves out those that drain, shut down, are quiet or do not pass their health check. If the last two
     /// would leave none, those that served recently stay in.
-    #[arg(long, conflicts_with_all = ["skip_quiet", "skip_failing", "status", "name"])]
+    #[arg(id = "serving", long = "serving", value_name = "SERVICE", value_parser = service_name)]
+    #[arg(conflicts_with_all = ["skip_quiet", "skip_failing", "status", "name"])]
+    #[expect(clippy::option_option, reason = "that is how clap takes a flag whose value is optional")]
+    pub(super) service: Option<Option<String>>,
+    /// Whether that flag is there, with or without a name.
+    #[arg(skip)]
     pub(crate) serving: bool,
     /// Leave out members that have stopped answering, unless none would remain
     #[arg(long)]

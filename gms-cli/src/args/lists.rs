@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use gms_core::member::tags;
+use gms_core::member::{SERVICE_TAG, tags};
 use gms_text::{excerpt, list};
 
 use super::{CertsArgs, CertsCommand, Command, RunArgs, SeedsArgs, SeedsCommand, TagArgs, TagCommand};
@@ -21,7 +21,11 @@ pub(super) fn split(command: &mut Command) -> Vec<String> {
     match command {
         Command::Members(args) => {
             args.tag = args.tag_lists.iter().flat_map(|text| tags::parse_filter(text)).flatten().collect();
-            return doubtful_filter(&args.tag);
+            let doubts = doubtful_filter(&args.tag);
+            // Last, because a pool's last tag of this key names its service.
+            args.tag.extend(args.service.clone().flatten().map(|name| (SERVICE_TAG.into(), name)));
+            args.serving = args.service.is_some();
+            return doubts;
         }
         Command::Bootstrap(args) => flatten(&mut args.lost),
         Command::Recover(args) => flatten(&mut args.lost),

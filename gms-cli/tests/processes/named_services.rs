@@ -22,7 +22,7 @@ fn host(dir: &TempDir, name: &str, bind: &str, join: &[&str], more: &[&str]) -> 
 }
 
 pub(crate) fn follow(dir: &TempDir, member: &Member, service: &str) -> Guard {
-    let line = format!("members --watch --json --serving --tag service={service} --at {}", member.http);
+    let line = format!("members --watch --json --serving {service} --at {}", member.http);
     follower(dir, service, &line)
 }
 

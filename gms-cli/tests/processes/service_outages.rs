@@ -126,3 +126,20 @@ fn the_filters_of_members_know_services() {
     );
     expect(&a.http, "members --serving", 0, "no service serves on c: this lists hosts");
 }
+
+#[test]
+fn a_service_is_named_like_in_a_drain_and_tags_go_on_filtering() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = host(&dir, "a", None, "web db");
+    let _b = Member::start_at("b", &free_addr(), &[&a.addr], &["--tag", "service=web,zone=b"]);
+    let names = |line: &str| {
+        let list: Value =
+            serde_json::from_str(&stdout(&mut ask(&a, &format!("members --json {line}")))).unwrap();
+        String::from_iter(list.as_array().unwrap().iter().map(|it| it["name"].as_str().unwrap()))
+    };
+    expect(&a.http, "status", 0, "web 2 of 2");
+    assert_eq!(names("--serving web"), names("--serving --tag service=web"));
+    assert_eq!(names("--serving db"), "a");
+    assert_eq!(names("--serving web --tag zone=b"), "b");
+    says(&mut ask(&a, "members --watch --serving ./update-balancer"), 2, "a service's name has");
+}
