@@ -8,6 +8,9 @@ use crate::event::kind::EventKind;
 use crate::event::parts::Changes;
 use crate::values::{Object, Unknown};
 
+/// What a history says of its member's start without a stop before it.
+pub const AFTER_OUTAGE: &str = "started after a crash or a power cut, and saw nothing while it was down";
+
 /// How much of the past to send.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -81,7 +84,8 @@ pub struct PastView {
     /// The events `reunited` of that time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reunions: Vec<Event>,
-    /// The events of that time with which this member lost or regained contact with a majority of the voters.
+    /// The events of that time with which this member lost or regained contact with a majority of the voters, and
+    /// its `started` after a crash or a power cut.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub isolations: Vec<Event>,
     #[serde(flatten)]

@@ -17,6 +17,7 @@ pub use crate::health::cluster::recent_removals;
 pub use crate::health::outages::{FROZEN, LostHost, lost_hosts, own_checks};
 pub use crate::health::replicas::is_personal_seat;
 pub use crate::health::services::whereabouts;
+pub use crate::history::AFTER_OUTAGE;
 pub use crate::members::{
     FORMING, current_list, explain_no_match, filter_by_tags, list_or_stale, listed_in, narrow,
     shrinks_by_restart, without_measurements,

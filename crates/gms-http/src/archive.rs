@@ -260,7 +260,10 @@ impl Archive {
                 view.reunions.push(Event::clone(event));
             }
         }
-        for event in memory.isolations().iter().flat_map(isolations::Isolation::events) {
+        let isolations = memory.isolations();
+        for event in
+            isolations.iter().flat_map(isolations::Isolation::events).chain(memory.starts_after_crashes())
+        {
             if let Some(view) = place(&event.at).and_then(|place| history.views.get_mut(place)) {
                 view.isolations.push(event.clone());
             }

@@ -1,5 +1,6 @@
 //! Formats the output of `gms why` (a *story*) and of `gms history` (past views).
 
+use gms_api::internal::AFTER_OUTAGE;
 use gms_api::{Absence, Event, EventKind, JobStory, PastView, Story, StoryLine, Verdict};
 
 use super::Paint;
@@ -76,8 +77,11 @@ pub(crate) fn history_text(views: &[PastView], paint: Paint) -> String {
     out
 }
 
-/// The start or end of a time in which the member that answers lacked a majority.
+/// The start or end of a time in which the member that answers lacked a majority, or was down.
 fn isolation(Event { me, kind, .. }: &Event) -> String {
+    if matches!(kind, EventKind::Started { .. }) {
+        return format!("{me} {AFTER_OUTAGE}");
+    }
     let verb = if matches!(kind, EventKind::Connected(_) | EventKind::QuorumRegained(_)) {
         "regained"
     } else {

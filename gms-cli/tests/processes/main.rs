@@ -42,6 +42,7 @@ mod outages;
 mod outside;
 mod permissions;
 mod ports;
+mod power_cut;
 mod proof;
 #[cfg(target_os = "linux")]
 mod quic;

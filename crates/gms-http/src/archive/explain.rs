@@ -8,6 +8,7 @@
 
 use std::sync::{Arc, PoisonError};
 
+use gms_api::internal::AFTER_OUTAGE;
 use gms_api::{Absence, Connection, Event, EventKind as Kind, Story, Verdict};
 use gms_core::followers::Service;
 use gms_text::argument;
@@ -42,11 +43,16 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
     if name != now.me {
         add_own_troubles(&memory, now.me, &mut lines);
         add_last_gap(&memory, now.me, &mut lines);
+        add_last_outage(&memory, &mut lines);
     }
     for line in present::services::lines(&memory, name) {
         let place = lines.iter().position(|it| it.at > line.at).unwrap_or(lines.len());
         lines.insert(place, line);
     }
+    // It came back, and this member has been away since. So that departure says nothing of the latest one.
+    let is_end_outdated = name != now.me
+        && has_returned(name, &events[..entered])
+        && !events[entered..].iter().any(|it| is_departure(name, it));
     let end = last_end.as_deref();
     let words = if now.joined_in.is_some() {
         let refusal = refusal(open_doubts(&events[entered..]));
@@ -56,6 +62,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         // Old troubles would distract from a present one.
         if is_untroubled && !now.is_in_doubt() {
             let past = match end {
+                Some(_) if is_end_outdated => Words::new(String::new(), None),
                 Some(end) => return_after(name, end, &absences, now),
                 None => Words::new(past_without_removal(&events, entered, now), None),
             };
@@ -64,6 +71,7 @@ pub(crate) fn explain(archive: &Archive, name: &str, now: Now<'_>) -> Option<Sto
         }
         words
     } else {
+        let end = end.filter(|_| !is_end_outdated);
         present::of_missing(&memory, name, now).unwrap_or_else(|| not_back(&memory, name, end, now))
     };
     let mut story = Story::default();
@@ -112,6 +120,15 @@ fn is_departure(name: &str, event: &Event) -> bool {
     }
 }
 
+/// Whether `name` has joined in the last view among `events`.
+fn has_returned(name: &str, events: &[Arc<Event>]) -> bool {
+    let last = events.iter().rev().find_map(|event| match &event.kind {
+        Kind::ViewInstalled { changes, .. } => Some(changes),
+        _ => None,
+    });
+    last.is_some_and(|changes| changes.joined.iter().any(|it| it == name))
+}
+
 /// The events since a member last came, went or was found alive.
 fn open_doubts(events: &[Arc<Event>]) -> &[Arc<Event>] {
     let settled = events.iter().rposition(|event| {
@@ -153,11 +170,18 @@ fn add_last_gap(memory: &Memory, me: &str, lines: &mut Vec<Line>) {
     lines.sort_by_key(|line| line.at);
 }
 
+/// Adds the last crash or power cut of this member, if the story has begun before it.
+fn add_last_outage(memory: &Memory, lines: &mut Vec<Line>) {
+    let Some(start) = memory.starts_after_crashes().pop() else { return };
+    let Some(at) = time(start).filter(|at| lines.first().is_some_and(|first| first.at < *at)) else { return };
+    let place = lines.partition_point(|line| line.at <= at);
+    lines.insert(place, Line::new(at, format!("{} {AFTER_OUTAGE}.", start.me)));
+}
+
 /// Says why `name` is no member. `end` is its last departure.
 fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> Words {
     // An earlier process of this member may have seen that departure.
-    let start = memory.own.iter().rfind(|event| matches!(event.kind, Kind::Started { .. }));
-    let start = start.filter(|start| name == now.me && end.is_none_or(|end| end.at < start.at));
+    let start = memory.last_start().filter(|start| name == now.me && end.is_none_or(|end| end.at < start.at));
     let mut words = if let Some(noticed) = memory.roster.lost.get(name) {
         let ago = now.since(i64::try_from(*noticed).unwrap_or(0).saturating_mul(1_000_000));
         let text = format!("it went missing at least {ago} ago, while the cluster was down");
@@ -166,6 +190,9 @@ fn not_back(memory: &Memory, name: &str, end: Option<&Event>, now: Now<'_>) -> W
         Words::new(format!("it has been waiting to join for {}", now.age(start)), None)
     } else if let Some(end) = end {
         ended_how(name, end, now)
+    } else if let Some(start) = memory.last_start() {
+        let text = format!("it has been missing since {} started, {} ago", now.me, now.age(start));
+        Words::new(text, Some("Another member may have seen why: ask on its host.".into()))
     } else {
         Words::new("it is not in the cluster".into(), None)
     };

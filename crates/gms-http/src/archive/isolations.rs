@@ -1,4 +1,4 @@
-//! Finds the times in which this member lacked a majority.
+//! Finds the times in which this member lacked a majority, or was down.
 //!
 //! From the small side of a cut, the healthy members are the ones that go quiet. So whatever tells of
 //! their silence must also tell of this member's own isolation.
@@ -39,6 +39,22 @@ impl<'a> Isolation<'a> {
 }
 
 impl Memory {
+    pub(super) fn last_start(&self) -> Option<&Event> {
+        self.own.iter().rfind(|event| matches!(event.kind, Kind::Started { .. })).map(|event| &**event)
+    }
+
+    /// Returns the starts of this member that followed no recorded stop, oldest first.
+    pub(super) fn starts_after_crashes(&self) -> Vec<&Event> {
+        let (mut starts, mut was_running) = (Vec::new(), false);
+        for event in &self.own {
+            if was_running && matches!(event.kind, Kind::Started { .. }) {
+                starts.push(&**event);
+            }
+            was_running = !matches!(event.kind, Kind::Stopped { .. });
+        }
+        starts
+    }
+
     /// Returns this member's isolations, oldest first. Only the last can lack its end.
     pub(super) fn isolations(&self) -> Vec<Isolation<'_>> {
         let mut all: Vec<Isolation<'_>> = Vec::new();

@@ -139,10 +139,11 @@ impl JobDiff<'_> {
 
     /// Records the current owner of a job whose last move this member did not see.
     fn record_current_owner(&mut self) {
-        let record = self.job.record.as_ref();
-        if self.job.owner.is_none() && record.is_none() {
+        if self.job.owner.is_none() && self.job.record.is_none() {
             return;
         }
+        // After an outage, the record of a job without an owner still tells when and why its last turn began.
+        let record = self.job.record.as_ref().filter(|_| self.job.owner.is_some());
         let owner = self.job.owner.map_or("nobody", |owner| &owner.name);
         let why = record
             .and_then(|it| Some(format!(" after {}", words::reason(it.cause?, it.last_owner.as_ref()?))));
