@@ -270,3 +270,18 @@ fn a_restart_with_a_shorter_timeout_outlasts_the_old_leases() {
     second.wait_lease();
     assert!(began.elapsed() >= Duration::from_secs(5), "it acts after {:?}", began.elapsed());
 }
+
+#[test]
+fn an_old_join_on_many_hosts_buries_no_lost_host() {
+    let mut cluster = running(&ALL, &[0, 1, 2]);
+    set(&cluster, 0, &[0, 1, 3]);
+    for n in [0, 1, 3] {
+        cluster[n].end_by(Signal::TERM);
+        start(&mut cluster, &[n], &[0, 1, 2]);
+        wait_one_view(cluster.members());
+    }
+    cluster.kill(&[4]);
+    let said = eventually(&mut ask(&cluster[1], "status"), 1, "degraded: m4 was removed");
+    assert_eq!(said.matches("--join on m0, m1, ").count(), 1, "{said}");
+    assert!(!said.contains("names voters that") && !said.contains("another --join"), "{said}");
+}

@@ -183,7 +183,9 @@ impl LocalState {
         }
         health.notes.extend(default_dir::resumed_schedules(&self.peers.default_dir, &health.problems));
         // A second cluster goes first: a job that runs twice is worse than one that stops.
-        health.problems.sort_by_key(|it| it.code != Code::SecondCluster);
+        // An old `--join` goes last: it can wait, and would bury what has just happened.
+        let is_old_join = |it: &Warning| it.is(&[Code::UnusedSeeds, Code::OutdatedSeeds]);
+        health.problems.sort_by_key(|it| (it.code != Code::SecondCluster, is_old_join(it)));
         Health { timeout_advice, ..health }.diagnosed(&Facts {
             view,
             seeds,

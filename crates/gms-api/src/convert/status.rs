@@ -116,6 +116,7 @@ fn subject(status: &Status, warning: &event::Warning) -> Subject {
     match warning {
         event::Warning::SeedsNotStored(_)
         | event::Warning::SnapshotNotStored(_)
+        | event::Warning::UnusedSeeds(_)
         | event::Warning::DistantJoin { .. }
         | event::Warning::FewVoters { .. } => Subject::member(me),
         event::Warning::SeedsLag(lagging) => {

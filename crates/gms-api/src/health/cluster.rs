@@ -407,10 +407,7 @@ pub(super) fn members(view: &View, seeds: &Seeds, problems: &mut Vec<Warning>) {
     }
     for name in &seeds.outdated {
         let what = format!("{name} was started with another --join list than the cluster has.");
-        problems.push(Warning::new(
-            Code::OutdatedSeeds,
-            what,
-            "gms seeds shows the right list: restart the member with it",
-        ));
+        let next = "gms seeds shows the right list: restart the member with it";
+        problems.push(Warning::new(Code::OutdatedSeeds, what, next).about(Subject::member(name)));
     }
 }

@@ -99,6 +99,7 @@ impl Health {
         joining::founded_on_loopback(facts, &mut grouping);
         advertised::wrong_address(facts, &mut grouping);
         lists::distant_joins(facts, &mut grouping);
+        lists::old_joins(facts, &mut grouping);
         hosts::held(facts, &mut grouping);
         hosts::removed(facts, &mut grouping);
         hosts::vacant(facts, &mut grouping);

@@ -323,7 +323,8 @@ fn a_members_only_cluster_outlives_its_voters() {
 #[test]
 fn like_problems_share_a_line() {
     let names: Vec<_> = (0..147).map(|n| format!("w{n}")).collect();
-    let view = sample(json!({ "state": "member" }));
+    let full = |name| json!({ "kind": "memo_lost", "what": name });
+    let view = sample(json!({ "state": "member", "warnings": Vec::from_iter(names.iter().map(full)) }));
     let history = sample(json!({ "views": [{ "at": "1970-01-01T00:00:00Z", "crashed": names }] }));
     let health = gms_api::testing::verdict(
         &view,
@@ -337,8 +338,9 @@ fn like_problems_share_a_line() {
         text.contains("147 members failed and have not come back: w0, w1, w2, w3, w4 and 142 more."),
         "{text}"
     );
-    assert!(text.contains("And 142 more of this kind (outdated_seeds)."), "{text}");
-    assert_eq!(text.matches('→').count(), 7, "{text}");
+    assert!(text.contains("And 142 more of this kind (memo_lost)."), "{text}");
+    assert!(text.contains("--join on w0, w1, w10, w100, w101 and 142 more is not the cluster's"), "{text}");
+    assert_eq!(text.matches('→').count(), 8, "{text}");
 }
 
 /// Compares the text with its file, and checks that it is short and covers every problem.

@@ -3,6 +3,8 @@
 //! Every member sees which others have another list, but only each of those knows whether it could found
 //! a cluster with it. One step cures both problems.
 
+use std::collections::BTreeSet;
+
 use gms_core::diagnosis::CHANGE_VOTERS;
 
 use super::{Facts, Grouping, Words};
@@ -25,16 +27,34 @@ pub(super) fn distant_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
         some(founders.into_iter())
     );
     let effect = "If those voters start while they are cut off, they found a second cluster.";
+    let next = format!("{}; {CHANGE_VOTERS}", restart(facts, outdated));
+    grouping
+        .add(Words::new(summary, next).detail(effect), |it| it.is(&[Code::DistantJoin, Code::OutdatedSeeds]));
+}
+
+/// The voters have changed, and `--join` has not. Several members with that list are one cause.
+pub(super) fn old_joins(facts: &Facts<'_>, grouping: &mut Grouping<'_>) {
+    const SYMPTOMS: [Code; 2] = [Code::UnusedSeeds, Code::OutdatedSeeds];
+    let problems = grouping.find(&SYMPTOMS);
+    // A report of 0.2.0 does not name its member. That problem stays a cause of its own.
+    let hosts = BTreeSet::from_iter(problems.iter().filter_map(|it| it.member().cloned()));
+    if hosts.len() < 2 {
+        return;
+    }
+    let summary = format!("--join on {} is not the cluster's list of voters.", some(hosts.iter().cloned()));
+    let step = restart(facts, Vec::from_iter(hosts));
+    let next =
+        format!("when nothing else is wrong, {step}; only to give that list the votes, use gms seeds set");
+    grouping.add(Words::new(summary, next), |it| it.is(&SYMPTOMS) && it.member().is_some());
+}
+
+/// Returns the step that gives these `hosts` the cluster's list.
+fn restart(facts: &Facts<'_>, hosts: Vec<String>) -> String {
     let voters = Vec::from_iter(facts.seeds.seeds.iter().map(|seed| seed.name.as_str())).join(",");
-    let order = if outdated.len() > 1 { ", one at a time," } else { "" };
+    let order = if hosts.len() > 1 { ", one at a time," } else { "" };
     // So few voters found no cluster unless they confirm their number.
     let count = facts.seeds.seeds.len();
     let confirmation =
         if count < 3 { format!(", and a voter also with --voters {count}") } else { String::new() };
-    let next = format!(
-        "restart {}{order} with `--join {voters}`{confirmation}; {CHANGE_VOTERS}",
-        some(outdated.into_iter())
-    );
-    grouping
-        .add(Words::new(summary, next).detail(effect), |it| it.is(&[Code::DistantJoin, Code::OutdatedSeeds]));
+    format!("restart {}{order} with `--join {voters}`{confirmation}", some(hosts.into_iter()))
 }
