@@ -7,6 +7,7 @@ pub(crate) mod diagnosis;
 pub(crate) mod flapping;
 pub(crate) mod outages;
 pub(crate) mod replicas;
+pub(crate) mod service_rows;
 pub(crate) mod services;
 pub(crate) mod timeout;
 pub(crate) mod vacancies;

@@ -75,6 +75,7 @@ pub use event::parts::{
 };
 pub use evidence::{Accusation, Connection, Evidence, Finding, Reason, Verdict, Verifier};
 pub use health::diagnosis::{Cause, Diagnosis};
+pub use health::service_rows::{ServiceGrade, ServiceRow};
 pub use health::services::ServiceCount;
 pub use health::timeout::TimeoutAdvice;
 pub use health::{Grade, Health, Outage};

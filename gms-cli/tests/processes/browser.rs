@@ -347,7 +347,18 @@ fn the_page_shows_the_services() {
     let member = Member::start_at("a", &free_addr(), &[], &services);
     browser.open(&format!("http://{}/", member.http));
     browser.wait_text("verdict", "text.startsWith('Degraded: redis serves nowhere')");
-    browser.wait_text("services", "text === 'Services: redis 0 of 1, web 1 of 1.'");
+    browser.wait_text("services", "text === 'redisdown0 of 1failing on awebserving1 of 1a'");
+    browser.wait_text("marks", "document.querySelector('#marks .member.doubt')");
+    browser.click("[data-service=redis]");
+    browser.wait_text("chosen-service", "text.startsWith('redis serves nowhere')");
+
+    let other = Member::start_at("b", &free_addr(), &[&member.addr], &["--tag", "service=<b>mail"]);
+    browser.wait_text("services", "text.includes('<b>mailserving1 of 1b')");
+    drop(other);
+    browser.wait_text(
+        "services",
+        "text.includes('<b>maildown0 of 0') && text.includes('its last host, b, failed')",
+    );
     browser.wait_text("members", "text.includes('redis (failing)') && !text.includes('gms.services')");
     member.http("POST /v1/services/web/drain", "{}");
     browser.wait_text("events", "text.includes('web on a drains')");

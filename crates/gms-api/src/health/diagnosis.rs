@@ -24,6 +24,7 @@ use gms_core::roles::label;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::service_rows::{self, ServiceRow};
 use super::{Grade, Health, NAMED_MAX, services};
 use crate::values::some;
 use crate::warning::Code;
@@ -48,6 +49,9 @@ pub struct Diagnosis {
     /// On how many of their members the services serve, such as `redis 0 of 5, web 5 of 5`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub services: Option<String>,
+    /// The first 200 services, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service_rows: Vec<ServiceRow>,
 }
 
 /// What is behind one or more problems.
@@ -207,6 +211,7 @@ impl<'a> Grouping<'a> {
         let mut voters: Vec<_> =
             members.iter().filter(|it| it.seed.is_some()).map(|it| it.name.clone()).collect();
         voters.sort_unstable();
+        let found = health.problems.iter().chain(&health.notes);
         Diagnosis {
             headline: causes.first().map_or_else(|| healthy(health, members), |it| it.summary.clone()),
             causes,
@@ -215,6 +220,13 @@ impl<'a> Grouping<'a> {
             voters_up: voters_up.unwrap_or_else(|| health.quorum.reachable + facts.waiting_voters()),
             one_host: one_host(health, facts),
             services: services::summary(&health.services),
+            service_rows: service_rows::rows(
+                facts.view,
+                facts.history,
+                &health.services,
+                found,
+                facts.now_ms,
+            ),
         }
     }
 }

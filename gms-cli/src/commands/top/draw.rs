@@ -1,6 +1,6 @@
 //! Draws the screen of `gms top`: text first, so that it says the same without colours.
 
-use gms_api::{Cause, Event, Grade, View};
+use gms_api::{Cause, Event, Grade, ServiceGrade, ServiceRow, View};
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
@@ -8,7 +8,7 @@ use unicode_width::UnicodeWidthStr as _;
 
 use super::screen::{LISTS, Screen};
 use crate::render::{
-    Layout, Tone, as_heard, drop_unused, event_tone, fitted, grade_word, member_tone, services_cell,
+    Layout, Tone, aligned, as_heard, drop_unused, event_tone, fitted, grade_word, member_tone, services_cell,
     silence_cell, status_cell, tags_cell, top_rows,
 };
 
@@ -25,7 +25,7 @@ gms top shows the cluster as one member sees it.
   up, down        Scroll the list marked with >
   PgUp, PgDn      Scroll by ten rows
   Home, End       Go to the first or the last row
-  left, right     Choose another list: jobs, members or events
+  left, right     Choose another list: services, jobs, members or events
   q, Ctrl-C       Quit
   ?               Show this help; any key closes it
 
@@ -64,7 +64,12 @@ fn style(tone: Tone, has_colour: bool) -> Style {
 /// The whole screen, line by line.
 fn rows(screen: &mut Screen, width: usize, height: usize) -> Vec<Row> {
     let mut rows = head(screen, width, height);
-    let lists = [jobs(screen), members(&screen.state.view, width), events(screen, width)];
+    let lists = [
+        services(screen.services()),
+        jobs(screen),
+        members(&screen.state.view, width),
+        events(screen, width),
+    ];
     // One line is for the footer, and each list wants a blank one after it.
     let room = height.saturating_sub(rows.len() + 1);
     let wanted = lists.each_ref().map(|list| if list.is_empty() { 0 } else { list.len() + 1 });
@@ -133,9 +138,6 @@ fn head(screen: &Screen, width: usize, height: usize) -> Vec<Row> {
     let asked = format!("asked {} at {}", health.asked, screen.at);
     // The headline has counted the voters, and a second count by another measure would seem to contradict it.
     let voters = if health.health == Grade::NoMajority { asked } else { format!("{contact}; {asked}") };
-    if let Some(summary) = &diagnosis.services {
-        rows.extend(wrapped(&format!("services {summary}"), width, "  ", Tone::Plain));
-    }
     rows.extend([cluster, voters, String::new()].map(|line| (line, Tone::Plain)));
     rows
 }
@@ -155,6 +157,27 @@ fn causes(causes: &[Cause], width: usize, most: usize) -> Vec<Row> {
         rows.extend(more);
     }
     rows
+}
+
+/// The services, the worst first, under a title. Without services, there is no title either.
+fn services(services: &[ServiceRow]) -> Vec<Row> {
+    if services.is_empty() {
+        return Vec::new();
+    }
+    let mut cells = vec![["SERVICE", "STATE", "SERVING", "HOSTS"].map(String::from)];
+    cells.extend(services.iter().map(|it| {
+        // A narrow screen cuts the end off, so the reasons come first.
+        let serving = (!it.hosts.is_empty()).then(|| format!("serving on {}", it.hosts));
+        let hosts = Vec::from_iter(it.out.iter().cloned().chain(serving)).join("; ");
+        [short(&it.name), it.state.to_string(), it.count.clone(), hosts]
+            .map(|cell| gms_text::escape(&cell).into_owned())
+    }));
+    let tones = services.iter().map(|it| match it.state {
+        ServiceGrade::Down => Tone::Bad,
+        ServiceGrade::Degraded => Tone::Warn,
+        _ => Tone::Plain,
+    });
+    aligned(&cells).into_iter().zip(std::iter::once(Tone::Plain).chain(tones)).collect()
 }
 
 /// The members in ring order, under a title.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use gms_api::Event;
+use gms_api::{Event, ServiceRow};
 use ratatui::crossterm::event::KeyCode;
 
 use super::feed::{News, State};
@@ -15,9 +15,9 @@ const EVENTS_MAX: usize = 300;
 const PAGE: usize = 10;
 
 /// The lists on the screen, from top to bottom.
-pub(super) const LISTS: [&str; 3] = ["jobs", "members", "events"];
-const JOBS: usize = 0;
-const MEMBERS: usize = 1;
+pub(super) const LISTS: [&str; 4] = ["services", "jobs", "members", "events"];
+const SERVICES: usize = 0;
+const JOBS: usize = 1;
 
 /// Everything that is drawn.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl Screen {
     pub(super) fn new(at: String, state: State, has_colour: bool) -> Self {
         let mut screen = Self {
             at,
-            chosen: JOBS,
+            chosen: SERVICES,
             state,
             silent: None,
             events: VecDeque::new(),
@@ -53,7 +53,7 @@ impl Screen {
             shows_help: false,
             first: [0; LISTS.len()],
         };
-        screen.skip_hidden_jobs(MEMBERS);
+        screen.skip_hidden(1);
         screen
     }
 
@@ -62,10 +62,17 @@ impl Screen {
         !self.state.roles.roles.iter().all(gms_api::Role::is_crontab)
     }
 
-    /// Moves the focus to the list `next`, if it is on the jobs and there are none.
-    fn skip_hidden_jobs(&mut self, next: usize) {
-        if self.chosen == JOBS && !self.has_jobs() {
-            self.chosen = next;
+    /// Returns the rows of the services.
+    pub(super) fn services(&self) -> &[ServiceRow] {
+        self.state.health.diagnosis.as_ref().map_or(&[], |it| &it.service_rows)
+    }
+
+    /// Moves the focus on by `step` lists, while it is on one that is empty and so hidden.
+    fn skip_hidden(&mut self, step: usize) {
+        while (self.chosen == SERVICES && self.services().is_empty())
+            || (self.chosen == JOBS && !self.has_jobs())
+        {
+            self.chosen = (self.chosen + step) % LISTS.len();
         }
     }
 
@@ -75,7 +82,7 @@ impl Screen {
             News::State(state) => {
                 self.state = *state;
                 self.silent = None;
-                self.skip_hidden_jobs(MEMBERS);
+                self.skip_hidden(1);
             }
             News::Silent(why) => self.silent = Some(why),
             News::Event(mut event) => {
@@ -111,11 +118,11 @@ impl Screen {
             KeyCode::End => *first = usize::MAX / 2,
             KeyCode::Left => {
                 self.chosen = (self.chosen + LISTS.len() - 1) % LISTS.len();
-                self.skip_hidden_jobs(LISTS.len() - 1);
+                self.skip_hidden(LISTS.len() - 1);
             }
             KeyCode::Right | KeyCode::Tab => {
                 self.chosen = (self.chosen + 1) % LISTS.len();
-                self.skip_hidden_jobs(MEMBERS);
+                self.skip_hidden(1);
             }
             _ => {}
         }

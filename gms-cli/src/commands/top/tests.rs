@@ -121,15 +121,14 @@ fn without_jobs_the_members_come_first() {
 }
 
 #[test]
-fn services_are_counted_and_listed() {
+fn services_come_first() {
     let mut host = member("a", "b", "alive");
     host["tags"] = json!({ "gms.services": "web:80:p- redis::f-" });
     host["services"] =
         json!([{ "name": "web", "state": "serving" }, { "name": "redis", "state": "failing" }]);
-    let mut state = state(&[host]);
-    state.health.diagnosis.get_or_insert_default().services = Some("redis 0 of 1, web 1 of 1".into());
-    let shown = drawn(&mut Screen::new("127.0.0.1:7780".into(), state, false), 80, 24).join("\n");
-    assert!(shown.contains("\nservices redis 0 of 1, web 1 of 1\n"), "{shown}");
+    let shown = drawn(&mut Screen::new("127.0.0.1:7780".into(), state(&[host]), false), 80, 30).join("\n");
+    let table = "\n> SERVICE  STATE    SERVING  HOSTS\n  redis    down     0 of 1   failing on a\n  web      serving  1 of 1   serving on a\n";
+    assert!(shown.find(table).is_some_and(|at| Some(at) < shown.find("JOB")), "{shown}");
     assert!(shown.contains("  redis(failing),web") && !shown.contains("gms.services"), "{shown}");
 }
 
@@ -167,7 +166,7 @@ fn a_member_that_went_away_is_named() {
 #[test]
 fn any_size_of_terminal_can_be_drawn() {
     for (width, height) in [(1, 1), (2, 3), (10, 5), (40, 12), (300, 100)] {
-        for chosen in 0..3 {
+        for chosen in 0..4 {
             let mut screen = Screen { chosen, ..troubled() };
             assert_eq!(drawn(&mut screen, width, height).len(), usize::from(height));
         }

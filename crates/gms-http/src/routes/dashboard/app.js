@@ -1,4 +1,4 @@
-// Follows the member, and draws the verdict, the members and the events.
+// Follows the member, and draws the verdict, the services, the members and the events.
 
 // How often the member is asked when nothing happens: silences and loss change without an event.
 const QUIET_MS = 2000;
@@ -21,16 +21,19 @@ const NAMED_MAX = 5;
 const STORY_LINES_MAX = 8;
 // Smallest mark of a member that needs attention, however many there are.
 const DOUBT_SIZE = 7;
+const SERVICE_TONES = { serving: "alive", degraded: "doubt", down: "gone" };
 // Steps of the protocol. Another event says what each one means for the cluster.
 const UNLISTED = ["joined", "lease_started", "lease_ended", "role_acquired", "role_lost", "final_check_started"];
 
 let view = null;
 let roles = { roles: [], stale: true };
+let services = [];
+// The name of a member or a service.
 let chosen = null;
 // The places of the ring, each with a member's name and the time when it was last listed.
 let slots = [];
 const deaths = new Map();
-// What `gms why` says of the chosen member.
+// What `gms why` says of it.
 let story = null;
 
 async function get(path) {
@@ -67,7 +70,7 @@ async function refresh() {
       for (const member of view.members) member.status = "unknown";
       draw();
     }
-    showServices(null);
+    drawServices(services.map((row) => ({ ...row, state: "stale" })));
     judge("gone", "This member does not answer.", `Look at its log, or open this page at another member. (${error.message})`);
   }
   asking = false;
@@ -162,20 +165,28 @@ function withQuiet(headline, quiet) {
   return `${headline} ${named.join(", ")}${more} ${quiet.length === 1 ? "is" : "are"} quiet.`;
 }
 
-function showServices(summary) {
-  $("services").hidden = !summary;
-  $("services").textContent = summary ? `Services: ${summary}.` : "";
+function drawServices(rows) {
+  services = rows;
+  $("serving").hidden = !rows.length;
+  const focused = document.activeElement?.dataset?.service;
+  $("services").replaceChildren(...rows.map(({ name, state, count, hosts, out }) => node("tr", {},
+    node("td", { class: "name" }, node("button", { "data-service": name, "aria-pressed": name === chosen, onclick: () => choose(name) }, name)),
+    node("td", {}, node("span", { class: `pill ${SERVICE_TONES[state] ?? "soft"}` }, state)),
+    node("td", {}, count),
+    node("td", { class: "wrap" }, hosts),
+    node("td", { class: "wrap" }, out.join("; ")))));
+  if (focused) document.querySelector(`[data-service="${CSS.escape(focused)}"]`)?.focus();
 }
 
-function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host, services } }) {
-  showServices(services);
+function showHealth({ health, diagnosis: { headline, causes: [worst, ...others], notes, one_host, service_rows = [] } }) {
+  drawServices(service_rows);
   const quiet = view.members.filter(({ status }) => status === "quiet").map(({ name }) => name).sort();
   if (worst) {
     const [tone, word] = { starting: ["calm", "Starting"], no_majority: ["gone", "No majority"] }[health] ?? ["doubt", "Degraded"];
     return judge(tone, withQuiet(`${word}: ${headline}`, quiet), adviceOf(worst), others.map(causeLine));
   }
   // These don't harm the cluster, so status stays healthy. But a green page would hide them.
-  const hasTrouble = quiet.length || view.members.some((member) => [{ state: member.service }, ...servicesOf(member)].some(isTroubled));
+  const hasTrouble = quiet.length || services.some(({ state }) => state === "down") || view.members.some((member) => [{ state: member.service }, ...servicesOf(member)].some(isTroubled));
   judge(hasTrouble ? "doubt" : "alive", quiet.length ? withQuiet(`${headline}.`, quiet) : `Healthy: ${headline}.`, "", [
     ...one_host.map((phrase) => `One host: ${phrase}.`),
     // These two pass by themselves.
@@ -344,7 +355,10 @@ function drawChosen() {
   const text = JSON.stringify([facts, told]);
   if ($("chosen").dataset.shown === text) return;
   $("chosen").dataset.shown = text;
-  $("chosen").replaceChildren(...(told ? storyNodes(told) : []), node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))])));
+  const nodes = [...(told ? storyNodes(told) : []), node("dl", {}, ...Object.entries(facts).flatMap(([key, value]) => [node("dt", {}, key), node("dd", {}, String(value))]))];
+  const isService = !member && services.some(({ name }) => name === chosen);
+  $("chosen").replaceChildren(...(isService ? [] : nodes));
+  $("chosen-service").replaceChildren(...(isService ? nodes : []));
 }
 
 function happened(event) {
