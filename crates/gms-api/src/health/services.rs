@@ -17,8 +17,7 @@ use crate::warning::Code;
 use crate::{Member, MemberService, MemberStatus, Service, Warning};
 
 /// The step for a service whose port is closed.
-pub const OPEN_THE_PORT: &str =
-    "start it, or correct the address at which it listens; if other hosts do reach it there, set watch_port = false";
+pub const OPEN_THE_PORT: &str = "start it, or correct the address at which it listens; if other hosts do reach it there, set watch_port = false";
 
 /// Services that the summary names.
 const SUMMARY_MAX: usize = 12;
