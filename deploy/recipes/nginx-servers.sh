@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes the members on its input the servers of an nginx upstream. See docs/guide/several-services.md.
 #
-# Usage: gms members --watch --serving --tag service=NAME -- nginx-servers.sh FILE [PARAMETER...]
+# Usage: gms members --watch --serving NAME -- nginx-servers.sh FILE [PARAMETER...]
 #
 # The upstream includes FILE. Each server there gets the PARAMETERs, such as max_fails=3.
 #
