@@ -95,8 +95,8 @@ pub struct Remarks {
     pub notes: Vec<gms_api::Warning>,
     /// Whether a reload has begun, and may still change the services.
     pub is_reloading: bool,
-    /// The services whose checks fail now, whether or not a view shows that.
-    pub failing: Vec<String>,
+    /// The services whose checks fail now, whether or not a view shows that. Each has a report, which may hold secrets.
+    pub failing: Vec<(String, String)>,
 }
 
 /// Tells which cluster keys a transport uses, by their fingerprints.

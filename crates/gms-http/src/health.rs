@@ -70,7 +70,10 @@ impl App {
 
     /// What fails its check on this host now. An embedded member does not know.
     pub(crate) fn failing_here(&self) -> Vec<String> {
-        self.extras.remarks.as_ref().map_or_default(|it| it.borrow().failing.clone())
+        self.extras
+            .remarks
+            .as_ref()
+            .map_or_default(|it| it.borrow().failing.iter().map(|(name, _)| name.clone()).collect())
     }
 }
 

@@ -189,3 +189,23 @@ fn a_member_with_sixteen_tags_starts_and_says_what_it_lacks() {
     let flags = ["--tag", &tags(14)[1..], "--health-cmd", "true", "--service", "web={}"];
     wait_states(&Member::start_at("b", &free_addr(), &[], &flags), "b", "web=serving");
 }
+
+#[test]
+fn only_an_operator_on_its_host_sees_the_output_of_a_check() {
+    let check = r#"web.health_cmd = 'printf "no\033[2J s3cret"; exit 3'"#;
+    let a = Member::start_at("a", &free_addr(), &[], &["--service", check]);
+    let b = Member::start("b", &[&a.addr]);
+    wait_states(&b, "a", "web=failing");
+    for line in ["why a", "why web"] {
+        let said =
+            expect(&a.http, line, 0, "For web on a, the health check exited with code 3, and said: no");
+        assert!(said.contains("s3cret") && !said.contains('\x1b'), "{said}");
+        assert!(!expect(&b.http, line, 0, "web").contains("s3cret"));
+    }
+    // A proxy lends its clients no rights.
+    let mut stream = std::net::TcpStream::connect(&a.http).unwrap();
+    let head = "Host: localhost\r\nX-Forwarded-For: 10.0.0.9\r\nConnection: close";
+    write!(stream, "GET /v1/explain/a HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
+    let answer = std::io::read_to_string(stream).unwrap();
+    assert!(answer.contains("does not serve web") && !answer.contains("s3cret"), "{answer}");
+}

@@ -78,7 +78,7 @@ pub(super) fn problems(members: &[Member], counts: &BTreeMap<String, ServiceCoun
         let repair = match closed_port(places) {
             Some(_) => OPEN_THE_PORT.into(),
             None => format!(
-                "repair it: the member's log there has the check's output, and gms why {} the rest",
+                "repair it: on that host, gms why {} shows an operator the check's output",
                 argument(host)
             ),
         };

@@ -1,6 +1,7 @@
 //! The routes behind `gms why MEMBER` and `gms history`, which answer from this member's stored events.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use gms_api::convert::{damped, explain_damping, whole_millis};
 use gms_api::internal::own_checks;
@@ -14,12 +15,29 @@ use super::call::Call;
 use super::service_story;
 use crate::app::App;
 use crate::archive::{Archive, Now, explain};
+use crate::caller::Caller;
 use crate::problem::Problem;
 
 /// How many other members of an address an answer names.
 const NAMED_MAX: usize = 8;
 
-pub(super) async fn why(Call { app, name, .. }: Call) -> Result<Story, Problem> {
+pub(super) async fn why(Call { app, name, head, .. }: Call) -> Result<Story, Problem> {
+    let mut story = story_of(Arc::clone(&app), name).await?;
+    let mut failing = app.extras.remarks.as_ref().map_or_default(|it| it.borrow().failing.clone());
+    failing
+        .retain(|(service, report)| !report.is_empty() && [service, &story.asked].contains(&&story.member));
+    // A check's output may hold secrets, so only an operator on this host gets it.
+    let caller = Caller::of(&app.extras.accounts, &head, false).await;
+    if caller.is_operator && caller.uid.is_some() {
+        let me = &story.asked;
+        story
+            .advice
+            .splice(..0, failing.iter().map(|(service, report)| format!("For {service} on {me}, {report}")));
+    }
+    Ok(story)
+}
+
+async fn story_of(app: Arc<App>, name: String) -> Result<Story, Problem> {
     let status = app.status().await?;
     let waits_for = app.majority_advice().await?;
     let mut names = names_for(&name, &status, &app.archive)?.into_iter();

@@ -59,7 +59,7 @@ impl Subject {
         self.is_job.then_some(self.name.as_str())
     }
 
-    /// Only the log gets a check's output, which may hold secrets.
+    /// A check's output may hold secrets, so no view or event gets it.
     fn log(&self, result: &Result<(), Unhealthy>, effect: &str, is_starting: bool) {
         let role = self.role();
         match result {

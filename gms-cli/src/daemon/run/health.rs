@@ -46,6 +46,7 @@ enum Message {
     Result {
         check: u64,
         result: CheckResult,
+        report: String,
     },
     /// Why a port can't be watched, or that it can again.
     Unwatched {
@@ -109,6 +110,8 @@ struct Running {
     checker: Checker,
     result: CheckResult,
     published: CheckResult,
+    /// What its failed check has said.
+    report: String,
     /// Why its port can't be watched.
     unwatched: Option<String>,
 }
@@ -155,8 +158,10 @@ impl Publisher {
 
     async fn handle(&mut self, message: Message) {
         match message {
-            Message::Result { check, result } => {
-                self.running.iter_mut().filter(|it| it.number == check).for_each(|it| it.result = result);
+            Message::Result { check, result, report } => {
+                if let Some(running) = self.running.iter_mut().find(|it| it.number == check) {
+                    (running.result, running.report) = (result, report);
+                }
                 self.show_failing();
             }
             Message::Unwatched { check, why } => self.note_unwatched(check, why),
@@ -264,8 +269,15 @@ impl Publisher {
         let port =
             watched.map(|address| Port::watch(address, plan.health.health_interval, unwatched.clone()));
         let port = port.and_then(|port| port.map_err(|why| unwatched(Some(why))).ok());
-        let mut running =
-            Running { number: check, plan, checker: Checker::default(), result, published, unwatched: None };
+        let mut running = Running {
+            number: check,
+            plan,
+            checker: Checker::default(),
+            result,
+            published,
+            report: String::new(),
+            unwatched: None,
+        };
         let plan = &running.plan;
         if port.is_none() && !plan.health.has_check() {
             return Ok(Running { result: CheckResult::Passing, ..running });
@@ -274,8 +286,9 @@ impl Publisher {
         let is_healthy = (result != CheckResult::Unchecked).then_some(result == CheckResult::Passing);
         let what = Check { args: plan.health.clone(), address: plan.address, port };
         running.checker = Checker::spawn(subject(&self.gms, plan), what, is_healthy, move |verdict| {
+            let report = verdict.as_ref().err().map_or_default(|it| it.report());
             let result = verdict.map_or_else(|it| CheckResult::Failing(it.closed), |()| CheckResult::Passing);
-            drop(sender.send(Message::Result { check, result }));
+            drop(sender.send(Message::Result { check, result, report }));
         })?;
         Ok(running)
     }
@@ -289,8 +302,9 @@ impl Publisher {
     /// Without a majority, no view shows the results.
     fn show_failing(&self) {
         let failing = self.running.iter().filter(|it| matches!(it.result, CheckResult::Failing(_)));
-        let names = failing.map(|it| it.plan.service.clone().unwrap_or_else(|| "the host".into()));
-        self.remarks.send_modify(|remarks| remarks.failing = names.collect());
+        let name = |it: &Running| it.plan.service.clone().unwrap_or_else(|| "the host".into());
+        let failing = failing.map(|it| (name(it), it.report.clone())).collect();
+        self.remarks.send_modify(|remarks| remarks.failing = failing);
     }
 
     fn show_unwatched(&self) {

@@ -158,7 +158,10 @@ pub(super) fn failure(name: &str, service: Option<&str>, now: Now<'_>) -> (Strin
             format!("{cause}, so it is out"),
             format!("For {service} on {name}: {}.", gms_api::convert::OPEN_THE_PORT),
         ),
-        None => ("its health check has failed".into(), format!("The log of {name} has the check's output.")),
+        None => (
+            "its health check has failed".into(),
+            format!("On {name} itself, gms why shows an operator the check's output."),
+        ),
     }
 }
 

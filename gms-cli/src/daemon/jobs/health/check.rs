@@ -34,6 +34,18 @@ pub(in crate::daemon) struct Unhealthy {
     pub(super) stderr: Option<String>,
 }
 
+impl Unhealthy {
+    /// Says how the command or URL has failed, with its output. It is empty for a closed port, which everybody may know.
+    pub(in crate::daemon) fn report(&self) -> String {
+        let output = Vec::from_iter(self.stderr.iter().chain(&self.stdout).map(String::as_str)).join("\n");
+        match self.why.as_str() {
+            why if why.is_empty() || self.closed.is_some() => String::new(),
+            why if output.is_empty() => format!("{why}."),
+            why => format!("{why}, and said: {}", gms_text::escape(&output)),
+        }
+    }
+}
+
 impl Check {
     /// `name` is that of the job or member.
     pub(super) async fn run(&mut self, name: &str) -> Result<(), Unhealthy> {
