@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
-use gms_core::NamedService;
-use gms_core::member::ServiceFault;
 
 use super::values;
 
@@ -65,8 +63,11 @@ Exits with code 6 if the member you ask has no current list: it is joining,
 leaving or cut off from the majority. --watch keeps its last list meanwhile.";
 
 /// A program without its `--` must not pass for a service.
-fn service_name(text: &str) -> Result<String, ServiceFault> {
-    NamedService::new(text).check().map(|()| text.into())
+fn service_name(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() || text.contains('/') {
+        return Err("this is no name of a service: put -- before a program");
+    }
+    Ok(text.into())
 }
 
 /// Arguments of `gms members`.

@@ -141,5 +141,5 @@ fn a_service_is_named_like_in_a_drain_and_tags_go_on_filtering() {
     assert_eq!(names("--serving web"), names("--serving --tag service=web"));
     assert_eq!(names("--serving db"), "a");
     assert_eq!(names("--serving web --tag zone=b"), "b");
-    says(&mut ask(&a, "members --watch --serving ./update-balancer"), 2, "a service's name has");
+    says(&mut ask(&a, "members --watch --serving ./update-balancer"), 2, "put -- before a program");
 }

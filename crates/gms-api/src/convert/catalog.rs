@@ -23,6 +23,8 @@ use crate::values::whole_millis;
 const GRACE_TIMEOUTS: u32 = 6;
 /// A shorter member timeout makes no restart faster.
 const GRACE_MIN: Duration = Duration::from_secs(10);
+/// For how long an operator may repeat the command that gives a service up.
+const REPEATS_FOR: Duration = Duration::from_mins(10);
 /// A tag `service` is free text, and each member may have another.
 const VACANCIES_MAX: usize = 128;
 
@@ -123,9 +125,14 @@ impl Catalog {
         }
     }
 
-    /// Accepts the loss of the service `name`. Returns whether that was an accident until now.
+    /// Accepts the loss of the service `name`. Returns whether that was an accident until now, or until lately.
     pub fn give_up(&mut self, name: &str, now_ms: u64) -> bool {
-        let Some(vacancy) = self.vacancies.get_mut(name).filter(|it| it.is_accident()) else { return false };
+        let Some(vacancy) = self.vacancies.get_mut(name) else { return false };
+        if !vacancy.is_accident() {
+            // A repeated command must not go on to remove a running member of that name.
+            return vacancy.ending == Ending::GivenUp
+                && now_ms.saturating_sub(vacancy.at_ms) < whole_millis(REPEATS_FOR);
+        }
         let token = self.view.as_ref().map_or_default(|view| view.token().0);
         vacancy.ending = Ending::GivenUp;
         vacancy.token = vacancy.token.max(token);
@@ -269,6 +276,13 @@ mod tests {
                 assert_eq!(catalog.vacancies, better);
             }
         }
+    }
+
+    #[test]
+    fn giving_a_service_up_can_be_repeated() {
+        let mut catalog = Catalog::default();
+        catalog.hear(&web(Ending::Failed, 7, 0), 0);
+        assert_eq!([0, 60_000, 3_600_000].map(|now_ms| catalog.give_up("web", now_ms)), [true, true, false]);
     }
 
     #[test]

@@ -29,10 +29,14 @@ pub(super) fn drains(members: &[Member], counts: &BTreeMap<String, ServiceCount>
             // The note on the hosts' drains says enough.
             return None;
         }
+        // A record does not say whether the short form was drained by its name, or with its host.
+        let is_short_form = hosts.iter().any(|it| it.tags.get(gms_core::member::SERVICE_TAG) == Some(name));
+        let or_named =
+            if is_short_form { format!(", or gms undrain {},", argument(name)) } else { String::new() };
         hosts.sort_by_key(|it| &it.name);
         let hosts = some(hosts.iter().map(|it| it.name.clone()));
         let effect = if is_served(name) { "" } else { ", and serves nowhere" };
-        let named = if has_own_drain { format!(" {}", argument(name)) } else { String::new() };
+        let named = if has_own_drain { format!(" {}", argument(name)) } else { or_named };
         let what = format!("{name} is drained on {hosts}{effect}.");
         let next = format!("to let it serve again, run gms undrain{named} there");
         Some(Warning::new(Code::ServiceDrained, what, next).about(Subject::Service(name.clone())))
