@@ -114,7 +114,7 @@ fn a_new_port_is_not_listed_before_it_passes() {
     a.wait_answer("GET /v1/serving?tag=service=web", |list| list["members"] == json!([]));
     let _service = listen(new);
     a.wait_answer("GET /v1/serving?tag=service=web", |list| {
-        list["members"][0]["tags"]["port"] == new.to_string()
+        list["members"][0]["tags"]["port"] == json!(new.to_string())
     });
 }
 

@@ -269,5 +269,5 @@ async fn members_only_promises_nothing_and_stores_only_drains() {
     }
     assert_eq!(soon(gms.shut_down(LONG)).await, StopReason::Left);
     assert!(dir.0.join("drains.gms").exists());
-    assert_eq!(std::fs::read_dir(&dir.0).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(&dir.0).unwrap().count(), 1);
 }

@@ -91,8 +91,9 @@ impl Port {
         } else if self.is_hidden && !has_failed {
             Some(Connection::Accepted)
         } else {
+            let outcome = self.connect().await;
             // The service may have begun to listen meanwhile.
-            Some(self.connect().await).filter(|_| !sockets.has_receiver(address))
+            (!sockets.has_receiver(address)).then_some(outcome)
         };
         self.is_closed = connection == Some(Connection::Refused);
         let is_hidden = connection == Some(Connection::Accepted);
