@@ -35,7 +35,8 @@ fn a_bad_template_fails_status_until_it_is_mended_or_accepted() {
     let said = expect(&b.http, "status", 1, "web serves nowhere: its last host, b, dropped it ");
     assert_has(&said, &["gms remove web --reason retired", "web 0 of 0"]);
     let gauges = [r#"gms_service_missing{service="web"} 1"#, r#"gms_service_serving{service="web"} 0"#];
-    assert_has(&b.http_text("GET /metrics"), &gauges);
+    // The grace time ends a moment apart on each member, and status has the first.
+    until("b's own gauges", || b.http_text("GET /metrics"), |text| gauges.iter().all(|it| text.contains(it)));
     let c = host(&dir, "c", Some(&a), "");
     expect(&c.http, "status", 1, "web serves nowhere: its last host, b, dropped it ");
 

@@ -135,7 +135,7 @@ fn what_the_operator_names_is_trusted() {
         gms run --config gms.toml 2> log &
         export GMS_CONFIG=gms.toml; gms wait --ready
         says 'has started' gms lock x app/job
-        printf '[service.web]\nport = 80\n' >> gms.toml; kill -HUP $!
+        printf '[service.web]\n' >> gms.toml; kill -HUP $!
         gms wait --serving web --timeout 30s || { cat log; exit 1; }
         unset GMS_CONFIG; rm gms.toml
 
