@@ -179,7 +179,7 @@ fn the_page_opens_with_members_in_fixed_places() {
     last.wait_lease();
     browser.resize(1280, 900);
     browser.open(&format!("http://{}/", last.http));
-    let first = "document.querySelector('tbody').id === 'members' && $('jobs').hidden";
+    let first = "document.querySelector('section:not([hidden]) tbody').id === 'members' && $('jobs').hidden";
     browser.wait_text("members", &format!("text.includes('m2alivezone=<b>eu</b>') && {first}"));
     let places = "[...$('marks').querySelectorAll('text')].map((it) => it.outerHTML).sort().join()";
     browser.wait_text("marks", &format!("window.before = {places}"));
